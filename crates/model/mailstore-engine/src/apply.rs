@@ -235,7 +235,9 @@ fn apply_to_account(
     if !work.is_purged() {
         // After a conflict, the caller runs the scripts again and reuses the request id.
         let is_final = reply != Err(Rejection::DecisionConflict);
-        if let Some(request) = entry.request.as_ref().filter(|_| is_final) {
+        if let Some(request) = &entry.request
+            && is_final
+        {
             requests::record(&mut work, request, &reply);
         }
         transfer::record_outcome(&mut work, command, &reply);

@@ -36,9 +36,6 @@ pub fn is_of_history(key: &[u8]) -> bool {
 }
 
 /// Removes the packs from a copy of an account whose bodies are all on the nodes again.
-///
-/// # Errors
-/// If the engine fails.
 pub fn forget_packs(rows: &mut dyn Rows) -> Result<(), mailstore::TableError> {
     let packs = crate::layout::key::all_packs();
     Ok(rows.delete_range(&packs.start, &packs.end)?)
@@ -47,15 +44,9 @@ pub fn forget_packs(rows: &mut dyn Rows) -> Result<(), mailstore::TableError> {
 /// Reads rows of one subject.
 pub trait ReadRows {
     /// Returns the value at `key`.
-    ///
-    /// # Errors
-    /// If the engine fails.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, RowsError>;
 
     /// Calls `visit` with each row from `start` (included) to `end` (excluded), ascending, until it returns `false`.
-    ///
-    /// # Errors
-    /// If the engine fails.
     fn scan(
         &self,
         start: &[u8],
@@ -73,9 +64,6 @@ pub trait Rows: ReadRows {
     fn delete(&mut self, key: Vec<u8>);
 
     /// Removes all values from `start` (included) to `end` (excluded).
-    ///
-    /// # Errors
-    /// If the engine fails.
     fn delete_range(&mut self, start: &[u8], end: &[u8]) -> Result<(), RowsError> {
         let mut keys = Vec::new();
         self.scan(start, end, &mut |key, _| {

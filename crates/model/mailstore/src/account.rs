@@ -192,7 +192,7 @@ pub struct Restoration {
 }
 
 impl Account {
-    /// Returns whether it is a [team address](crate::forwarding).
+    /// Returns whether the account is a [team address](crate::forwarding).
     #[must_use]
     pub fn is_team(&self) -> bool {
         self.marks.has(AccountMarks::TEAM)

@@ -57,9 +57,9 @@ pub struct Survey {
     pub time: Timestamp,
     /// The number of accounts.
     pub accounts: u64,
-    /// The size of their mail.
+    /// The size of the accounts' mail.
     pub storage_bytes: u64,
-    /// The number of their messages.
+    /// The number of the accounts' messages.
     pub messages: u64,
     /// See [`Ranking::Fullest`]. It counts only the accounts that use 90 % of a quota.
     pub fullest: RankedAccounts,

@@ -189,7 +189,10 @@ pub fn domain_of(address: &str) -> Option<&str> {
 #[must_use]
 pub fn to_ascii_address(address: &str) -> Option<String> {
     let (local, domain) = split_address(address)?;
-    let prepared = Address::prepared(&format!("x@{domain}")).filter(|_| local.is_ascii())?;
+    if !local.is_ascii() {
+        return None;
+    }
+    let prepared = Address::prepared(&format!("x@{domain}"))?;
     Some(format!("{local}@{}", prepared.ascii_domain()?))
 }
 

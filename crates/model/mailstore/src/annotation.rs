@@ -105,7 +105,7 @@ pub struct Annotate {
 pub struct AnnotationChange {
     /// The entry.
     pub entry: EntryName,
-    /// Its new value; `None` removes it.
+    /// The entry's new value; `None` removes it.
     pub value: Option<Bytes>,
 }
 

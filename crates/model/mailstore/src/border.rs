@@ -37,15 +37,15 @@ impl AccountMarks {
     pub const REMOVED_BY_CUSTOMER: Self = Self(2);
     /// A help desk has set its password.
     pub const TEMPORARY_PASSWORD: Self = Self(4);
-    /// It was removed, and then its domain was. It has lost its address, and only the site sees it.
+    /// The account was removed, and then its domain was. It has lost its address, and only the site sees it.
     pub const FORMER: Self = Self(8);
-    /// It is a [team address](crate::forwarding).
+    /// The account is a [team address](crate::forwarding).
     pub const TEAM: Self = Self(16);
-    /// It is a team address whose targets an identity source determines.
+    /// The account is a team address whose targets an identity source determines.
     pub const TEAM_FROM_SOURCE: Self = Self(32);
-    /// It is or was the target of a team address or a forward, so a message can reach it by several ways.
+    /// The account is or was the target of a team address or a forward, so a message can reach it by several ways.
     pub const TARGET: Self = Self(64);
-    /// Its messages have kept their UIDs through a takeover; see [`Renumber`](crate::numbering::NumberingCommand::Renumber).
+    /// The account's messages have kept their UIDs through a takeover; see [`Renumber`](crate::numbering::NumberingCommand::Renumber).
     pub const NEEDS_RENUMBERING: Self = Self(128);
     /// A takeover has [discarded](crate::numbering::NumberingCommand::Discard) some of its mail, which the backup may have.
     pub const HAS_DISCARDS: Self = Self(1 << 16);
@@ -114,11 +114,11 @@ pub enum BorderCommand {
         /// The new address.
         to: Address,
     },
-    /// Gives it the announced address. The old one becomes unsettled.
+    /// Gives the account the announced address. The old one becomes unsettled.
     FinishRename {
         /// The new address.
         to: Address,
-        /// The aliases that it may take into another domain.
+        /// The aliases that the account may take into another domain.
         aliases: BTreeSet<Address>,
     },
     /// Records that an unsettled address no longer leads to it, which cancels an announced rename.

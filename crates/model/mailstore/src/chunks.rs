@@ -22,7 +22,7 @@ pub const COMPRESSED_BYTES_MIN: usize = 16 * 1024;
 pub enum Packing {
     /// With zstd, which every version reads.
     Zstd,
-    /// The same, but base64 is stored decoded.
+    /// With zstd, but base64 is stored decoded.
     DecodedBase64,
 }
 

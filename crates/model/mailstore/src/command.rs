@@ -245,7 +245,7 @@ pub enum AddressCommand {
     },
     /// Releases the address if it belongs to that account.
     Release {
-        /// The account that it belongs to.
+        /// The account that the address belongs to.
         account: AccountId,
     },
 }
@@ -262,7 +262,7 @@ pub enum AccountCommand {
     UpgradeCredentials {
         /// The new credentials.
         credentials: Credentials,
-        /// The version that they were derived from.
+        /// The version that the new credentials were derived from.
         version: u64,
     },
     /// Suspends or resumes.
@@ -281,7 +281,7 @@ pub enum AccountCommand {
     SwapStorageLimit {
         /// The limit that was read, in bytes.
         expected: Option<u64>,
-        /// What replaces it.
+        /// The new limit.
         new: Option<u64>,
     },
     /// Marks the account as removed and retains its data.
@@ -336,7 +336,7 @@ pub enum MailboxCommand {
     Create {
         /// The new mailbox.
         name: MailboxName,
-        /// Its special uses.
+        /// The mailbox's special uses.
         special_use: SpecialUse,
     },
     /// DELETE (RFC 9051 §6.3.5). A mailbox with children loses its messages and its name remains as a hierarchy level
@@ -431,7 +431,7 @@ impl NewDelivery {
             || self.has_fallbacks()
     }
 
-    /// Returns whether it queues an action with a [`Fallback`].
+    /// Returns whether the delivery queues an action with a [`Fallback`].
     #[must_use]
     pub fn has_fallbacks(&self) -> bool {
         !self.shared_copies.is_empty() || self.outgoing.iter().any(|mail| mail.fallback.is_some())

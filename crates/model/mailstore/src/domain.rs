@@ -35,8 +35,10 @@ impl DomainName {
     /// Parses the name of a domain that may exist, in any spelling.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
-        let address = Address::prepared(&format!("x@{}", text.trim()))?.with_ascii_dots();
-        Self::of(&address).filter(|_| !text.contains('@'))
+        if text.contains('@') {
+            return None;
+        }
+        Self::of(&Address::prepared(&format!("x@{}", text.trim()))?.with_ascii_dots())
     }
 
     /// Parses the name of a new domain, which must be a host name.
@@ -104,7 +106,7 @@ pub struct DomainSettings {
 /// Whether MTAs deliver a domain's mail here.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Hosting {
-    /// They do.
+    /// MTAs deliver the domain's mail here.
     #[default]
     On,
     /// The site has switched that off.
@@ -224,7 +226,7 @@ impl DomainChange {
         domain.settings.hosting == Hosting::Unclaimed && self.is_claim()
     }
 
-    /// Returns whether it would claim an unclaimed domain.
+    /// Returns whether the change would claim an unclaimed domain.
     #[must_use]
     pub fn is_claim(&self) -> bool {
         self.fields.contains(&DomainField::Hosting) && self.settings.hosting != Hosting::Unclaimed
@@ -257,7 +259,7 @@ pub struct Domain {
     pub name: DomainName,
     /// The settings.
     pub settings: DomainSettings,
-    /// When they were last set; `None` if the domain only exists because it had accounts.
+    /// When the settings were last set; `None` if the domain only exists because it had accounts.
     pub configured: Option<Timestamp>,
     /// The number of accounts.
     pub accounts: u64,
@@ -267,7 +269,7 @@ pub struct Domain {
     pub unlimited_accounts: u64,
     /// The sum of the other accounts' storage quotas, in bytes.
     pub assigned_bytes: u128,
-    /// The version of its [policy](Self::policy).
+    /// The version of the domain's [policy](Self::policy).
     pub policy_version: u64,
     /// Whether some accounts may still have an earlier policy.
     pub is_policy_pending: bool,
@@ -290,7 +292,7 @@ impl Domain {
         }
     }
 
-    /// Returns whether it has accounts or team addresses.
+    /// Returns whether the domain has accounts or team addresses.
     #[must_use]
     pub fn has_members(&self) -> bool {
         self.accounts > 0 || self.teams > 0
@@ -312,7 +314,7 @@ impl Domain {
 pub struct DomainUsage {
     /// The number of accounts.
     pub accounts: u64,
-    /// Their quota usage.
+    /// The accounts' quota usage.
     pub usage: QuotaUsage,
 }
 
@@ -354,11 +356,11 @@ impl DomainPolicy {
 pub struct Member {
     /// The account.
     pub account: AccountId,
-    /// Its storage quota in bytes, or its usage if that is larger; `None` for unlimited.
+    /// The account's storage quota in bytes, or its usage if that is larger; `None` for unlimited.
     pub storage_bytes: Option<u64>,
-    /// Whether it is a team address.
+    /// Whether the account is a team address.
     pub is_team: bool,
-    /// Its name in the [index of addresses](crate::account_lists). `None` for a team address, and in old entries.
+    /// The account's name in the [index of addresses](crate::account_lists). `None` for a team address, and in old entries.
     pub name: Option<String>,
 }
 
@@ -379,9 +381,10 @@ impl Member {
     /// Returns the domain whose index should have this account, and the entry there.
     #[must_use]
     pub fn of(account: &Account) -> Option<(DomainName, Self)> {
-        let member = Self::with_limits(account, account.limits);
-        let is_removed = matches!(account.state, AccountState::Removed { .. });
-        DomainName::of(&account.address).filter(|_| !is_removed).map(|name| (name, member))
+        if matches!(account.state, AccountState::Removed { .. }) {
+            return None;
+        }
+        Some((DomainName::of(&account.address)?, Self::with_limits(account, account.limits)))
     }
 }
 
@@ -457,16 +460,16 @@ pub enum DomainError {
     /// There is no such domain.
     #[error("no such domain")]
     Missing,
-    /// It already exists.
+    /// The domain already exists.
     #[error("the domain already exists")]
     Exists,
-    /// It cannot be removed or become an alias.
+    /// The domain cannot be removed or become an alias.
     #[error("the domain has accounts, team addresses or alias domains")]
     InUse,
     /// An alias domain has no accounts, and no aliases of its own.
     #[error("the domain is an alias of another")]
     IsAlias,
-    /// Its accounts cannot be resumed, and it takes no new ones.
+    /// The domain's accounts cannot be resumed, and it takes no new ones.
     #[error("the domain is suspended")]
     Suspended,
     /// [`DomainSettings::accounts_max`] is reached.
@@ -475,7 +478,7 @@ pub enum DomainError {
     /// [`DomainSettings::assigned_bytes_max`] would be exceeded.
     #[error("the storage quota exceeds what the domain has left to assign")]
     TooMuchAssigned,
-    /// Its first customer would not get that mail.
+    /// The domain's first customer would not get that mail.
     #[error("accounts of other domains have aliases or a catch-all in the domain")]
     ForeignAliases,
 }

@@ -155,17 +155,17 @@ impl ObjectId {
 /// What a [`Snapshot`] is to contain besides the states.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Selection {
-    /// Whether it has all mailboxes.
+    /// Whether the snapshot has all mailboxes.
     pub has_mailboxes: bool,
     /// These Emails.
     pub emails: Vec<EmailId>,
     /// The Emails of these threads, each thread oldest first.
     pub threads: Vec<ThreadId>,
-    /// Whether they have their summaries.
+    /// Whether the Emails have their summaries.
     pub has_summaries: bool,
     /// Whether slim summaries will do, which have only the header fields that clients list.
     pub accepts_slim: bool,
-    /// Whether they also have the sizes of their parts.
+    /// Whether the Emails also have the sizes of their parts.
     pub has_part_sizes: bool,
     /// Whether an Email counts whose content is only retained after its removal. Its copy is then the expunged one.
     pub includes_removed: bool,
@@ -189,17 +189,17 @@ pub struct Snapshot {
 /// A mailbox with the numbers of its Emails.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CountedMailbox {
-    /// Its ID.
+    /// The mailbox's ID.
     pub id: MailboxId,
-    /// Its full name.
+    /// The mailbox's full name.
     pub name: MailboxName,
-    /// Its nearest ancestor that exists.
+    /// The mailbox's nearest ancestor that exists.
     pub parent: Option<MailboxId>,
-    /// Its special uses.
+    /// The mailbox's special uses.
     pub special_use: SpecialUse,
-    /// Whether its name is subscribed.
+    /// Whether the mailbox's name is subscribed.
     pub is_subscribed: bool,
-    /// Its position among its siblings.
+    /// The mailbox's position among its siblings.
     pub sort_order: u32,
     /// The numbers.
     pub counts: Counts,
@@ -210,30 +210,30 @@ pub struct CountedMailbox {
 pub struct Counts {
     /// Emails.
     pub emails: u32,
-    /// Those with neither `$seen` nor `$draft`.
+    /// The Emails with neither `$seen` nor `$draft`.
     pub unread_emails: u32,
     /// Threads.
     pub threads: u32,
-    /// Those that are unread.
+    /// The threads that are unread.
     pub unread_threads: u32,
 }
 
 /// An Email.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Email {
-    /// Its EMAILID.
+    /// The Email's EMAILID.
     pub id: EmailId,
-    /// Its thread.
+    /// The Email's thread.
     pub thread: ThreadId,
-    /// Whether it has a part to offer for download.
+    /// Whether the Email has a part to offer for download.
     pub has_attachment: bool,
-    /// Its size in bytes.
+    /// The Email's size in bytes.
     pub size: u32,
     /// INTERNALDATE, in seconds since 1970.
     pub received: i64,
-    /// Its copies, at least one.
+    /// The Email's copies, at least one.
     pub copies: Vec<EmailCopy>,
-    /// Its summary, if selected. That of a lost body describes an empty message.
+    /// The Email's summary, if selected. That of a lost body describes an empty message.
     pub summary: Bytes,
     /// If selected, the decoded size of each part of the summary. Empty for offloaded mail.
     pub part_sizes: Vec<u32>,
@@ -242,11 +242,11 @@ pub struct Email {
 /// One message of an Email.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct EmailCopy {
-    /// Its mailbox.
+    /// The message's mailbox.
     pub mailbox: MailboxId,
-    /// Its UID.
+    /// The message's UID.
     pub uid: Uid,
-    /// Its keywords, in lower case.
+    /// The message's keywords, in lower case.
     pub keywords: Vec<String>,
 }
 
@@ -294,11 +294,11 @@ pub struct ObjectChanges {
 /// What JMAP needs of an account besides its mail.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Profile {
-    /// Its login address, and then its aliases.
+    /// The account's login address, and then its aliases.
     pub addresses: Vec<Address>,
     /// The addresses of the accounts that have it as a member.
     pub memberships: Vec<Address>,
-    /// Its vacation reply.
+    /// The account's vacation reply.
     pub vacation: VacationState,
     /// The key that authenticates the IDs of its uploads.
     pub upload_key: Bytes,
@@ -317,7 +317,7 @@ pub struct Submission {
     pub authors: Vec<String>,
     /// `RCPT TO` without brackets or duplicates.
     pub recipients: Vec<String>,
-    /// What its record is to say.
+    /// What the submission's record is to say.
     pub label: Option<crate::support::SubmissionLabel>,
 }
 

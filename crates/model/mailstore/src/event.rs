@@ -11,7 +11,7 @@ pub enum Event {
         account: AccountId,
         /// The mailbox.
         mailbox: MailboxId,
-        /// Its new HIGHESTMODSEQ.
+        /// The mailbox's new HIGHESTMODSEQ.
         modseq: ModSeq,
     },
     /// The mailbox was deleted.

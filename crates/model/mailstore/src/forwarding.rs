@@ -51,7 +51,7 @@ pub struct Vacation {
     pub text: String,
     /// When the replies begin; `None` for at once.
     pub start: Option<Timestamp>,
-    /// When they end; `None` for never.
+    /// When the replies end; `None` for never.
     pub end: Option<Timestamp>,
 }
 
@@ -69,7 +69,7 @@ pub struct VacationState {
 pub struct VacationSwap {
     /// What was read.
     pub expected: VacationState,
-    /// What replaces it.
+    /// The new state.
     pub new: VacationState,
 }
 
@@ -126,7 +126,7 @@ pub enum ForwardingError {
         "too many targets: a team address can have {TEAM_TARGETS_MAX}, and a forward {FORWARD_TARGETS_MAX}"
     )]
     TooManyTargets,
-    /// Its mail would go nowhere.
+    /// The address's mail would go nowhere.
     #[error("a team address needs at least one target")]
     NoTargets,
     /// Mail would come back.
@@ -201,7 +201,7 @@ impl Forward<Target> {
 }
 
 impl ForwardingCommand {
-    /// Returns whether it has a target with a binding.
+    /// Returns whether the command has a target with a binding.
     #[must_use]
     pub fn has_bindings(&self) -> bool {
         matches!(self, Self::Rebind(_)) || self.has_target(|target| target.binding != Binding::Unbound)
@@ -236,9 +236,6 @@ impl VacationState {
 
 impl Vacation {
     /// Normalises a reply as a user has typed it.
-    ///
-    /// # Errors
-    /// What is wrong with it.
     pub fn checked(self) -> Result<Self, &'static str> {
         let text = self.text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
         let subject =

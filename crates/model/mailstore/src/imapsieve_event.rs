@@ -92,11 +92,11 @@ pub struct ScriptDecision {
 /// What happens to a message in its current mailbox.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum MessageDisposition {
-    /// It is unchanged.
+    /// The message is unchanged.
     Kept,
-    /// Its flags are replaced by these, unless it has changed since this modification sequence, in which case the
+    /// The message's flags are replaced by these, unless it has changed since this modification sequence, in which case the
     /// scripts run again.
     Flagged(NamedFlags, ModSeq),
-    /// It gets `\Deleted` (RFC 6785 §2.2.4).
+    /// The message gets `\Deleted` (RFC 6785 §2.2.4).
     Deleted,
 }

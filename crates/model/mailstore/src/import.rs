@@ -34,9 +34,9 @@ pub const UIDL_BYTES_MAX: usize = 70;
 pub struct ImportedMailbox {
     /// The name. A missing mailbox is created.
     pub name: MailboxName,
-    /// Its special uses. Uses held by another mailbox that has ever held a message are skipped.
+    /// The mailbox's special uses. Uses held by another mailbox that has ever held a message are skipped.
     pub special_use: SpecialUse,
-    /// Whether it is subscribed. Like special uses, this is applied only while the mailbox is unused here.
+    /// Whether the mailbox is subscribed. Like special uses, this is applied only while the mailbox is unused here.
     pub subscribed: bool,
     /// The source's UIDVALIDITY. Adopted if no client can have seen a different one here, that is, if the mailbox is
     /// new or unused. It also identifies the source: UIDs in later commands refer to the source that was named last.
@@ -88,7 +88,7 @@ impl Uidl {
         Self { position: Some(position), ..self }
     }
 
-    /// Marks it as one that this server assigned.
+    /// Marks the UIDL as one that this server assigned.
     #[must_use]
     pub fn pinned(self) -> Self {
         Self { is_pinned: true, ..self }
@@ -143,7 +143,7 @@ pub enum ImportCommand {
     },
     /// Adds a Sieve script. An existing script with the same name and different content is renamed.
     Script(Script),
-    /// The same for a script that is [withheld](crate::script::ScriptList::withheld).
+    /// As [`Script`](Self::Script), for a script that is [withheld](crate::script::ScriptList::withheld).
     WithheldScript(Script),
     /// A step of an import that records where each message came from.
     Tracked(TrackedImport),
@@ -178,7 +178,7 @@ pub struct ImportReply {
     pub uid_validity: UidValidity,
     /// Whether the UIDs and the UIDVALIDITY match the source's.
     pub preserves_uids: bool,
-    /// Its UIDNEXT.
+    /// The mailbox's UIDNEXT.
     pub uid_next: Option<Uid>,
     /// For messages: their local UIDs, one per message in the order given, whether imported now or earlier. For a
     /// mailbox: the source UIDs already imported, so that a run can resume.

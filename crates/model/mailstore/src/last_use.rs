@@ -21,7 +21,7 @@ pub const UNUSED_DAYS_MAX: u16 = 36_500;
 /// The period in which a cluster has recorded the use of its accounts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct UseWatch {
-    /// Its beginning.
+    /// The period's beginning.
     pub since: Timestamp,
     /// The cluster's present time.
     pub now: Timestamp,

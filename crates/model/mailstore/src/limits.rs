@@ -81,7 +81,7 @@ pub const ANNOTATION_OVERHEAD_BYTES: u64 = 32;
 /// Total size of an account's annotations by all authors up to which other users can add to them, in bytes. In old entries,
 /// whose policy has no origin, it also applies to the owner.
 pub const ANNOTATIONS_BYTES_MAX: u64 = 16 * 1024 * 1024;
-/// The same for the owner, who thus has room for [`ANNOTATIONS_BYTES_MAX`] whatever others have stored.
+/// The limit on the size of annotations for the owner, who thus has room for [`ANNOTATIONS_BYTES_MAX`] whatever others have stored.
 pub const OWNER_ANNOTATIONS_BYTES_MAX: u64 = 2 * ANNOTATIONS_BYTES_MAX;
 /// Maximum size of the annotations that a user sees on a mailbox of another account and can still add to, in bytes. It applies
 /// to their private entries and to the shared ones separately.

@@ -49,7 +49,7 @@ pub struct LinkChange {
 pub struct HeldAddress {
     /// The address.
     pub address: Address,
-    /// Whether it is an alias of its holder.
+    /// Whether the address is an alias of its holder.
     pub is_alias: bool,
     /// `None` if the caller may not see the holder.
     pub holder: Option<Holder>,
@@ -60,11 +60,11 @@ pub struct HeldAddress {
 pub struct Holder {
     /// The id.
     pub id: AccountId,
-    /// Its own address.
+    /// The holder's own address.
     pub address: Address,
-    /// Whether it is a team address.
+    /// Whether the holder is a team address.
     pub is_team: bool,
-    /// Whether it is removed, and keeps its addresses until it is purged.
+    /// Whether the holder is removed, and keeps its addresses until it is purged.
     pub is_removed: bool,
 }
 

@@ -27,7 +27,7 @@ impl Fingerprint {
 pub struct LogTail {
     /// The index after which it begins.
     pub after: u64,
-    /// The index of its last entry, which may be one of Raft's own.
+    /// The index of the log's last entry, which may be one of Raft's own.
     pub end: u64,
     /// The term of that entry.
     pub term: u64,
@@ -52,6 +52,6 @@ pub enum Logged {
     Entry(Fingerprint),
     /// No command, and neither has its group.
     Nothing,
-    /// It has purged the entry, or may be behind its group.
+    /// The replica has purged the entry, or may be behind its group.
     Unknown,
 }

@@ -192,7 +192,7 @@ impl AppPasswordName {
 pub struct NewAppPassword {
     /// The name, unique within the account.
     pub name: AppPasswordName,
-    /// The protocols that it is valid for.
+    /// The protocols that the password is valid for.
     pub protocols: Protocols,
     /// The credentials, in the same format as the account's.
     pub credentials: Credentials,
@@ -205,7 +205,7 @@ pub struct AppPassword {
     pub number: AppPasswordNumber,
     /// The name.
     pub name: AppPasswordName,
-    /// The protocols that it is valid for.
+    /// The protocols that the password is valid for.
     pub protocols: Protocols,
     /// The credentials; empty in responses to administrators.
     pub credentials: Credentials,

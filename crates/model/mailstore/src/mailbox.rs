@@ -59,7 +59,7 @@ impl SpecialUse {
 /// One mailbox, without its messages.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Mailbox {
-    /// Its id, which survives RENAME (RFC 8474 §4).
+    /// The mailbox's id, which survives RENAME (RFC 8474 §4).
     pub id: MailboxId,
     /// The name.
     pub name: MailboxName,
@@ -91,7 +91,7 @@ pub struct Mailbox {
     pub keywords: Vec<Keyword>,
     /// The creation time.
     pub created: Timestamp,
-    /// Whether it lists messages from other mailboxes and accepts none itself: a saved search, or the deleted messages.
+    /// Whether the mailbox lists messages from other mailboxes and accepts none itself: a saved search, or the deleted messages.
     pub is_virtual: bool,
 }
 
@@ -134,7 +134,7 @@ impl Mailbox {
         self.special_use.contains(SpecialUse::TRASH) || NAMES.iter().any(is_named)
     }
 
-    /// Returns whether its messages are stored in other mailboxes. False for deleted messages, which have left theirs.
+    /// Returns whether the mailbox's messages are stored in other mailboxes. False for deleted messages, which have left theirs.
     #[must_use]
     pub fn is_saved_search(&self) -> bool {
         self.is_virtual && self.id != MailboxId::DELETED

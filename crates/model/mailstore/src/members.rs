@@ -40,13 +40,13 @@ pub enum MembersCommand {
 /// What a team address becomes.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Conversion {
-    /// The targets that it must still have, or the command is rejected with [`DecisionConflict`](crate::Rejection::DecisionConflict).
+    /// The targets that the team address must still have, or the command is rejected with [`DecisionConflict`](crate::Rejection::DecisionConflict).
     pub targets: BoundTargets,
     /// The targets that become members.
     pub members: Members,
-    /// The targets of its forward, which keeps a copy.
+    /// The targets of the account's forward, which keeps a copy.
     pub forward: BoundTargets,
-    /// Its quota.
+    /// The account's quota.
     pub limits: QuotaLimits,
     /// The mailboxes to create, regardless of that quota.
     pub mailboxes: Vec<(MailboxName, SpecialUse)>,
@@ -57,7 +57,7 @@ pub struct Conversion {
 pub struct MemberEntry {
     /// The member's account.
     pub account: AccountId,
-    /// Its login address. If that is unknown or in another domain, the one under which it was added.
+    /// The member's login address. If that is unknown or in another domain, the one under which it was added.
     pub address: Address,
     /// Whether the membership has an effect.
     pub state: MemberState,
@@ -66,7 +66,7 @@ pub struct MemberEntry {
 /// Whether a membership has an effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MemberState {
-    /// It has.
+    /// The membership has an effect.
     Active,
     /// The sharing policy is `off`, or the member has moved to another domain.
     Blocked,

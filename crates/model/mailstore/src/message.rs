@@ -62,11 +62,11 @@ pub struct MessageRecord {
     pub size: u32,
     /// INTERNALDATE.
     pub internal_date: InternalDate,
-    /// When it was saved to this mailbox (RFC 8514).
+    /// When the message was saved to this mailbox (RFC 8514).
     pub saved: Timestamp,
     /// EMAILID (RFC 8474 §5.1): kept by COPY and MOVE.
     pub email_id: EmailId,
-    /// The thread that it has [joined](crate::threading), if its own header gives another. Kept likewise.
+    /// The thread that the message has [joined](crate::threading), if its own header gives another. Kept likewise.
     pub joined_thread: Option<ThreadId>,
 }
 

@@ -133,22 +133,23 @@ impl NameStyle {
     pub fn resolve(&self, name: MailboxName, exists: impl Fn(&MailboxName) -> bool) -> MailboxName {
         let nearest = self.candidates(&name).into_iter().find(exists);
         let is_below_inbox = nearest.is_some_and(|nearest| nearest.is_below(&MailboxName::inbox()));
-        self.below_inbox(&name).filter(|_| is_below_inbox).unwrap_or(name)
+        if is_below_inbox { self.below_inbox(&name).unwrap_or(name) } else { name }
     }
 
     fn below_inbox(&self, name: &MailboxName) -> Option<MailboxName> {
-        let unescaped = unescape_inbox(name.as_str()).filter(|_| !self.prefix.is_empty())?;
-        MailboxName::parse(&unescaped).ok()
+        if self.prefix.is_empty() {
+            return None;
+        }
+        MailboxName::parse(&unescape_inbox(name.as_str())?).ok()
     }
 
     /// Parses a name in a Sieve script, which may also have the stored form: an import writes that.
-    ///
-    /// # Errors
-    /// If the name is invalid.
     pub fn parse_in_script(&self, text: &str) -> Result<MailboxName, NameError> {
         let is_stored = self.prefix.is_empty() && text.contains(SEPARATOR);
-        let parsed = self.parse(text).filter(|_| !is_stored);
-        parsed.unwrap_or_else(|| MailboxName::parse(text))
+        if !is_stored && let Some(parsed) = self.parse(text) {
+            return parsed;
+        }
+        MailboxName::parse(text)
     }
 
     /// Returns whether a client's name is the prefix, below which it sees all personal mailboxes.

@@ -63,7 +63,7 @@ impl Leap {
     #[must_use]
     pub fn kept_uid(self, next: Uid) -> Option<Uid> {
         let skipped = next.get().checked_add(LOST_UIDS + self.seconds)?;
-        Uid::new(skipped).filter(|_| skipped <= KEPT_UID_MAX)
+        if skipped <= KEPT_UID_MAX { Uid::new(skipped) } else { None }
     }
 
     /// Returns the modification sequence with which such a mailbox continues.

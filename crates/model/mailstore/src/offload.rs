@@ -75,9 +75,9 @@ impl BodyName {
 pub struct PackedBody {
     /// Which body it is.
     pub name: BodyName,
-    /// Its size in the object.
+    /// The body's size in the object.
     pub frame_bytes: u32,
-    /// The size of its summary.
+    /// The size of the body's summary.
     pub summary_bytes: u32,
 }
 
@@ -103,11 +103,11 @@ impl PackContents {
 /// The state of a pack.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum PackState {
-    /// Its object may be being written.
+    /// The pack's object may be being written.
     Pending,
-    /// Its object has been verified, and the nodes need not keep its bodies.
+    /// The pack's object has been verified, and the nodes need not keep its bodies.
     Live(PackContents),
-    /// Its object, if any, may be deleted. The key is erased.
+    /// The pack's object, if any, may be deleted. The key is erased.
     Retired,
 }
 
@@ -116,11 +116,11 @@ pub enum PackState {
 pub struct Pack {
     /// Which pack it is.
     pub id: PackId,
-    /// Its state.
+    /// The pack's state.
     pub state: PackState,
-    /// When it reached that state.
+    /// When the pack reached that state.
     pub since: Timestamp,
-    /// Whether its object was found damaged, and could not be repaired.
+    /// Whether the pack's object was found damaged, and could not be repaired.
     pub is_damaged: bool,
 }
 
@@ -152,7 +152,7 @@ pub enum PackCommand {
     Report {
         /// The pack.
         id: PackId,
-        /// The result of its last verification.
+        /// The result of the pack's last verification.
         is_damaged: bool,
     },
 }
@@ -163,12 +163,12 @@ pub enum PackCommand {
 pub struct PackCommit {
     /// The pending pack.
     pub id: PackId,
-    /// What it holds. Without bodies it needs no object, and is retired at once.
+    /// What the pack holds. Without bodies it needs no object, and is retired at once.
     pub contents: PackContents,
     /// Live packs to retire.
     pub replaces: Vec<PackId>,
     /// Bodies of those packs that are on a quorum of the nodes again.
     pub returned: Vec<BlobId>,
-    /// Whether its bodies come from live packs. They then leave those that stay live for other bodies.
+    /// Whether the pack's bodies come from live packs. They then leave those that stay live for other bodies.
     pub is_rewrite: bool,
 }

@@ -43,7 +43,7 @@ pub struct OutgoingMail {
     /// Whether to notify the account's owner of a failure when there is no sender to notify. True for redirects and
     /// reports, false for auto-replies.
     pub notify_owner: bool,
-    /// What happens if it fails permanently for a recipient. `None` for reports, and for mail that old entries have queued.
+    /// What happens if the message fails permanently for a recipient. `None` for reports, and for mail that old entries have queued.
     pub fallback: Option<Box<Fallback>>,
     /// Set for the copies of a team address, and for the local ones of a forward. Its others are redirects.
     pub expansion: Option<Expansion>,
@@ -101,7 +101,7 @@ impl DsnNotify {
     pub const FAILURE: Self = Self(2);
     /// `DELAY`.
     pub const DELAY: Self = Self(4);
-    /// All of them.
+    /// Every kind of notification.
     pub const ALL: Self = Self(7);
 
     /// Parses a `NOTIFY` value: `NEVER`, or a comma-separated list of the other keywords.
@@ -222,9 +222,9 @@ pub struct Outgoing {
     pub number: OutgoingNumber,
     /// The message, with the remaining recipients.
     pub mail: OutgoingMail,
-    /// When it was queued.
+    /// When the message was queued.
     pub created: Timestamp,
-    /// When its lifetime began: when it first became due, or was last released from a hold.
+    /// When the message's lifetime began: when it first became due, or was last released from a hold.
     pub lifetime_start: Timestamp,
     /// The number of delivery attempts so far.
     pub attempts: u32,
@@ -247,7 +247,7 @@ pub struct QueuedMail {
     pub sender: String,
     /// The remaining recipients.
     pub recipients: Vec<String>,
-    /// When it was queued.
+    /// When the message was queued.
     pub created: Timestamp,
     /// The number of delivery attempts so far.
     pub attempts: u32,
@@ -255,7 +255,7 @@ pub struct QueuedMail {
     pub due: Timestamp,
     /// The smarthost's last reply, or why it was not contacted.
     pub last_result: Option<String>,
-    /// Whether it waits for a time that its sender has chosen.
+    /// Whether the message waits for a time that its sender has chosen.
     pub is_scheduled: bool,
 }
 
@@ -293,7 +293,7 @@ pub struct QueueRemoval {
 }
 
 impl Outgoing {
-    /// Returns whether it is scheduled mail that has not begun to leave.
+    /// Returns whether the message is scheduled mail that has not begun to leave.
     #[must_use]
     pub fn awaits_release(&self) -> bool {
         self.attempts == 0 && self.mail.hold_until().is_some()
@@ -353,7 +353,7 @@ pub enum OutgoingCommand {
     /// Queues mail of a history that a takeover has lost. Rejected with `DecisionConflict` if this history has had it, and with
     /// `NotPermitted` unless the account is active and has the same credentials.
     Salvage {
-        /// Its entry in that history.
+        /// The message's entry in that history.
         origin: SalvageOrigin,
         /// The mail.
         mail: Box<OutgoingMail>,
@@ -363,9 +363,9 @@ pub enum OutgoingCommand {
 /// An entry in the queue of a lost history.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SalvageOrigin {
-    /// Its number.
+    /// The entry's number.
     pub number: OutgoingNumber,
-    /// When it was queued.
+    /// When the entry was queued.
     pub created: Timestamp,
     /// The hash of the account's credentials in that history.
     pub credentials: TrackingKey,

@@ -58,7 +58,7 @@ pub struct EntryPolicy {
 pub enum ClockTrust {
     /// Rows expire by it.
     Trusted,
-    /// It may yet be corrected, so the entry removes nothing by age.
+    /// The clock may yet be corrected, so the entry removes nothing by age.
     Doubted,
 }
 

@@ -25,7 +25,7 @@ pub struct TreeEntry {
     pub name: MailboxName,
     /// The mailbox, if it exists; a name may have only a subscription.
     pub mailbox: Option<Mailbox>,
-    /// Whether it is subscribed.
+    /// Whether the name is subscribed.
     pub subscribed: bool,
 }
 
@@ -37,7 +37,7 @@ pub struct MailboxTree {
     /// Other accounts that share mailboxes with this one. Included here because listing mailboxes fetches the tree
     /// anyway.
     pub sharers: Vec<AccountId>,
-    /// Those of them that have this one as a member.
+    /// The sharing accounts that have this one as a member.
     pub memberships: Vec<AccountId>,
 }
 
@@ -212,26 +212,26 @@ pub struct AccountInfo {
     pub aliases: BTreeSet<Address>,
     /// The login rules.
     pub login_rules: LoginRules,
-    /// Its app passwords, whose credentials are left empty.
+    /// The account's app passwords, whose credentials are left empty.
     pub app_passwords: Vec<AppPassword>,
     /// The user of an identity source to whom it is tied.
     pub source_key: Option<SourceKey>,
     /// The names under which that source knows its owner, if it does not find them by its address.
     pub login_names: BTreeSet<Address>,
-    /// Its copy of its domain's policy.
+    /// The account's copy of its domain's policy.
     pub domain_policy: DomainPolicy,
-    /// Whether it is only suspended because its domain is.
+    /// Whether the account is only suspended because its domain is.
     pub is_suspended_by_domain: bool,
     /// The new or the old address of an unfinished rename. It is not the account's, but may lead to it.
     pub unsettled_address: Option<Address>,
     /// The last login of its owner, accurate to a day; `None` if none is recorded.
     pub last_login: Option<Timestamp>,
-    /// Its [last use](crate::last_use), which may be that login; `None` if none is recorded.
+    /// The account's [last use](crate::last_use), which may be that login; `None` if none is recorded.
     pub last_use: Option<Timestamp>,
     /// Whether an identity source holds its password, or the targets of a team address.
     pub is_from_source: bool,
-    /// Its forward and vacation reply.
+    /// The account's forward and vacation reply.
     pub forwarding: Forwarding,
-    /// Its members as they are stored. The admin API leaves them out, because it has [`member_list`](crate::ports::TenantAdministration::member_list).
+    /// The account's members as they are stored. The admin API leaves them out, because it has [`member_list`](crate::ports::TenantAdministration::member_list).
     pub members: Members,
 }

@@ -167,7 +167,7 @@ impl Grantee {
     #[must_use]
     pub fn for_wildcard(address: &Address) -> Option<Self> {
         let is_wildcard = address.catch_all().as_ref() == Some(address);
-        DomainName::of(address).filter(|_| is_wildcard).map(Self::Domain)
+        if is_wildcard { DomainName::of(address).map(Self::Domain) } else { None }
     }
 
     /// Returns the identifier as an address, or `None` for `anyone`.

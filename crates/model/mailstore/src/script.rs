@@ -107,7 +107,7 @@ impl ScriptList {
 /// A runtime failure of a script. The message was kept unchanged.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ScriptFailure {
-    /// When it failed.
+    /// When the script failed.
     pub time: Timestamp,
     /// The line, counted from 1.
     pub line: u32,

@@ -248,7 +248,7 @@ pub struct ThreadMember {
 pub struct SearchResult {
     /// UIDs that match.
     pub uids: UidSet,
-    /// The same UIDs in the requested order; empty if that is UID order.
+    /// The matching UIDs in the requested order; empty if that is UID order.
     pub order: Vec<Uid>,
     /// The highest modification sequence among them (RFC 7162 §3.1.5).
     pub highest_modseq: Option<ModSeq>,

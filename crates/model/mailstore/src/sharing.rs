@@ -63,7 +63,7 @@ pub struct Party {
     pub domain: Option<DomainName>,
     /// The policy that applies to it.
     pub policy: SharingPolicy,
-    /// Whether it is the public account.
+    /// Whether the party is the public account.
     pub is_public: bool,
 }
 

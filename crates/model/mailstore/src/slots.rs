@@ -184,7 +184,7 @@ pub struct Amendment {
 /// A row of a copy, or part of one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CopiedRow {
-    /// Its key within the subject.
+    /// The row's key within the subject.
     pub key: Bytes,
     /// The value.
     pub value: Bytes,

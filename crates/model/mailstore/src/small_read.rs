@@ -28,13 +28,13 @@ pub struct SmallRead {
 /// The messages of a [`SmallRead`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct WantedMessages {
-    /// Their UIDs. None is read if there are more than [`MESSAGES_MAX`].
+    /// The messages' UIDs. None is read if there are more than [`MESSAGES_MAX`].
     pub uids: UidSet,
     /// What to return with their records. There are no UIDLs, and a permit only if content is left out.
     pub parts: MessageParts,
     /// The offset of the content to return of each.
     pub offset: u32,
-    /// Its length, which is clipped at the end of the message.
+    /// The length of the content to return, which is clipped at the end of the message.
     pub length: u32,
     /// The size of the content of all messages together, beyond which the caller prefers another call.
     pub content_bytes_max: u32,

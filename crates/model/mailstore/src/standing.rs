@@ -47,7 +47,7 @@ pub enum HeldLogin<'a> {
     Ticket {
         /// The version of the account's credentials at the login.
         credentials_version: u64,
-        /// Who presents it now.
+        /// Who presents the ticket now.
         client: IpAddr,
         /// The [digest](SourceLogin::hash_digest) of the password's hash at the login.
         hash_digest: Option<&'a [u8]>,
@@ -61,9 +61,9 @@ pub enum HeldLogin<'a> {
 pub struct SourceLogin {
     /// Whether a source holds their password.
     pub is_known: bool,
-    /// Whether it has locked or lost them, or does not allow their network.
+    /// Whether the source has locked or lost the owner, or does not allow their network.
     pub is_refused: bool,
-    /// Whether it has locked them explicitly. The other refusals can be harmless, as with a replica that lags.
+    /// Whether the source has locked the owner explicitly. The other refusals can be harmless, as with a replica that lags.
     pub is_locked: bool,
     /// A keyed digest of their password's hash, if the source shows that.
     pub hash_digest: Option<Bytes>,
@@ -78,7 +78,7 @@ pub enum Ending {
     Rules,
     /// The password, the state or the rules have changed since the login, or all sessions were ended.
     Outdated,
-    /// Its app password was removed.
+    /// The login's app password was removed.
     AppPassword,
     /// The identity source has locked or lost the user, or has a new password.
     Source,
@@ -106,7 +106,7 @@ impl Standing {
     /// Decides whether a login may go on.
     ///
     /// # Errors
-    /// Why it has ended.
+    /// Why the login has ended.
     pub fn check(&self, login: HeldLogin<'_>) -> Result<(), Ending> {
         require(self.is_active, Ending::Inactive)?;
         match login {

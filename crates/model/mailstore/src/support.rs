@@ -70,7 +70,7 @@ pub enum SupportCommand {
     SwitchProtocols {
         /// The change.
         switch: ProtocolSwitch,
-        /// Whether it is a customer's help desk.
+        /// Whether the help desk is a customer's.
         is_by_customer: bool,
     },
     /// Ends the hold on the queue of a removed team address.

@@ -12,9 +12,9 @@ pub type BoundTargets = BTreeSet<Target>;
 /// A target.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Target {
-    /// The address that it had when it was last looked up.
+    /// The address that the target had when it was last looked up.
     pub address: Address,
-    /// Whom it stands for.
+    /// Whom the target stands for.
     pub binding: Binding,
 }
 
@@ -30,7 +30,7 @@ pub enum Binding {
     Pending,
     /// Nobody, until it is set again.
     Orphaned,
-    /// Likewise, for a forward's pending target whose address has got a holder since. That concerns the forward's owner, and not the
+    /// Nobody: the target of a forward was pending, and its address has got a holder since. That concerns the forward's owner, and not the
     /// operator. Old entries have marked such a target as orphaned.
     Lapsed,
     /// An account or team address.
@@ -43,7 +43,7 @@ pub enum Binding {
 }
 
 impl Binding {
-    /// Returns whether it stands for nobody until the target is set again.
+    /// Returns whether the target stands for nobody until it is set again.
     #[must_use]
     pub fn is_inactive(&self) -> bool {
         matches!(self, Self::Orphaned | Self::Lapsed)
@@ -86,9 +86,9 @@ impl Target {
 pub struct TargetList {
     /// All but the inactive ones. Setting these again gives nobody mail that is meant for a former holder of an address.
     pub targets: Vec<String>,
-    /// Those of `targets` that do not exist yet.
+    /// The entries of `targets` that do not exist yet.
     pub pending: Vec<String>,
-    /// Those that are skipped, because they are removed or stand for nobody.
+    /// The targets that are skipped, because they are removed or stand for nobody.
     pub inactive: Vec<String>,
 }
 

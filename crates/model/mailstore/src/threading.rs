@@ -18,13 +18,13 @@ pub const ANCESTORS_MAX: usize = 8;
 pub struct Lineage {
     /// The message.
     pub email: EmailId,
-    /// The thread that its header alone gives.
+    /// The thread that the message's header alone gives.
     pub thread: ThreadId,
-    /// Its own Message-ID.
+    /// The message's own Message-ID.
     pub own: Option<ThreadId>,
-    /// Its ancestors, the nearest first.
+    /// The message's ancestors, the nearest first.
     pub ancestors: Vec<ThreadId>,
-    /// The hash of its subject without prefixes, unless that is empty.
+    /// The hash of the message's subject without prefixes, unless that is empty.
     pub topic: Option<ThreadId>,
 }
 

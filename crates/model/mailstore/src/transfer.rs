@@ -164,7 +164,7 @@ pub struct TransferMessage {
     pub internal_date: InternalDate,
     /// EMAILID.
     pub email_id: EmailId,
-    /// The thread that it has joined.
+    /// The thread that the message has joined.
     pub joined_thread: Option<crate::message::ThreadId>,
 }
 

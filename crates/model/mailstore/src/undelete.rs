@@ -21,7 +21,7 @@ use crate::uid_set::UidSet;
 pub struct SelfServicePolicy {
     /// The mailbox name under which they see it, unless they have another mailbox with that name. `None` hides it.
     pub mailbox: Option<MailboxName>,
-    /// Whether they may purge it permanently.
+    /// Whether owners may purge their deleted mail permanently.
     pub purge: bool,
 }
 
@@ -111,7 +111,7 @@ pub enum PointInTime {
 }
 
 impl PointInTime {
-    /// Resolves it to an absolute time.
+    /// Resolves the point to an absolute time.
     #[must_use]
     pub fn as_of(self, now: Timestamp) -> Timestamp {
         match self {
@@ -127,9 +127,9 @@ pub struct DeletedQuery {
     /// The mail was in the mailbox with this name. If that mailbox was itself deleted, this matches its contents at
     /// that time and the subfolders that went with it, and nothing expunged from it earlier.
     pub mailbox: Option<MailboxName>,
-    /// It was deleted at or after this time.
+    /// The mail was deleted at or after this time.
     pub since: Option<PointInTime>,
-    /// It was deleted before this time.
+    /// The mail was deleted before this time.
     pub before: Option<PointInTime>,
     /// `From:` contains this.
     pub sender: Option<String>,
@@ -137,7 +137,7 @@ pub struct DeletedQuery {
     pub subject: Option<String>,
     /// Whether drafts match that a later version, or the sent message, has replaced.
     pub includes_old_drafts: bool,
-    /// It is the message with this [UID](DeletedMessage::uid).
+    /// The message has this [UID](DeletedMessage::uid).
     pub uid: Option<Uid>,
 }
 
@@ -165,24 +165,24 @@ impl DeletedMail {
 /// A mailbox that was deleted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DeletedMailbox {
-    /// Its former id.
+    /// The mailbox's former id.
     pub id: MailboxId,
-    /// Its former name.
+    /// The mailbox's former name.
     pub name: MailboxName,
-    /// When it was deleted.
+    /// When the mailbox was deleted.
     pub deleted: Timestamp,
-    /// The number of its messages that can be restored.
+    /// The number of the mailbox's messages that can be restored.
     pub messages: u64,
 }
 
 /// A message that was deleted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DeletedMessage {
-    /// Its UID among the deleted mail.
+    /// The message's UID among the deleted mail.
     pub uid: Option<Uid>,
     /// The current or last name of its original mailbox; `None` if no longer known.
     pub mailbox: Option<MailboxName>,
-    /// When it was deleted.
+    /// When the message was deleted.
     pub deleted: Timestamp,
     /// The size, in bytes.
     pub size: u32,

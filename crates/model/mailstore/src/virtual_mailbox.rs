@@ -29,9 +29,9 @@ pub struct SavedSearch {
 /// A selection of the account's mailboxes.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SearchedMailboxes {
-    /// All of them.
+    /// All mailboxes.
     All,
-    /// Those that the owner has subscribed to.
+    /// The mailboxes that the owner has subscribed to.
     Subscribed,
     /// The named mailboxes and their descendants to this depth.
     Named(Vec<MailboxName>, EntryDepth),
@@ -42,7 +42,7 @@ pub enum SearchedMailboxes {
 pub enum SearchChange {
     /// Makes the mailbox virtual, with this search.
     Show(SavedSearch),
-    /// Turns it back into an ordinary, empty mailbox.
+    /// Turns the mailbox back into an ordinary, empty mailbox.
     Remove,
 }
 

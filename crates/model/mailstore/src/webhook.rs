@@ -38,7 +38,7 @@ pub enum EventKind {
     MailboxRename,
     /// The account has reached its quota, or a message was refused because of it.
     QuotaExceed,
-    /// It is below its quota again.
+    /// The account is below its quota again.
     QuotaWithin,
     /// The account has used up its sending budget. RFC 5423 has no such event.
     SendingExceed,
@@ -164,7 +164,7 @@ pub struct EventQueue {
     pub newest: EventNumber,
     /// The number of queued events.
     pub waiting: u32,
-    /// Their size, in bytes.
+    /// The events' size, in bytes.
     pub bytes: u64,
     /// The dropped events, until the receiver has been told of them.
     pub lost: Option<LostEvents>,

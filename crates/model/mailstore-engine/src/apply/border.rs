@@ -62,7 +62,9 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &BorderCommand) -> Result<(
         BorderCommand::SwitchProtocols { switch, is_by_customer } => {
             login::switch(work, *switch, *is_by_customer)?
         }
-        BorderCommand::Settle(address) => drop(profile.unsettled_address.take_if(|other| other == address)),
+        BorderCommand::Settle(address) => {
+            profile.unsettled_address.take_if(|other| other == address);
+        }
     }
     Ok(())
 }

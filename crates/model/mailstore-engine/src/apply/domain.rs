@@ -121,8 +121,10 @@ fn change_members(
             && old.changed > since
         {
             // An operation may be in progress, so the entry stays. If it is from before the index of addresses, it only gets its name.
-            let Some(name) = new.and_then(|new| new.name).filter(|_| old.name.is_none() && !old.is_team)
-            else {
+            if old.name.is_some() || old.is_team {
+                continue;
+            }
+            let Some(name) = new.and_then(|new| new.name) else {
                 continue;
             };
             new = Some(MemberRow { name: Some(name), ..old.clone() });

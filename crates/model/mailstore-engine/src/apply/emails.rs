@@ -170,8 +170,12 @@ fn carry_out(
     let mut valid = BTreeMap::new();
     for (id, plan) in plans {
         match plan {
-            Ok(plan) => drop(valid.insert(id, plan)),
-            Err(rejection) => drop(refusals.insert((operation, id), rejection)),
+            Ok(plan) => {
+                valid.insert(id, plan);
+            }
+            Err(rejection) => {
+                refusals.insert((operation, id), rejection);
+            }
         }
     }
     if valid.len() > 1 && steps.attempt(|steps| steps.follow(valid.values()))?.is_ok() {

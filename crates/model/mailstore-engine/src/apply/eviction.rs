@@ -66,8 +66,10 @@ pub(super) fn surplus(
 
 /// Returns the drafts among the messages that were deleted just before `added`, oldest first.
 fn earlier_drafts(work: &mut Workspace<'_>, added: &UidSet) -> Result<Vec<MessageRecord>, Abort> {
-    let last = added.first().and_then(|first| Uid::new(first.get() - 1));
-    let Some(last) = last.filter(|_| work.has_wide_limits) else {
+    if !work.has_wide_limits {
+        return Ok(Vec::new());
+    }
+    let Some(last) = added.first().and_then(|first| Uid::new(first.get() - 1)) else {
         return Ok(Vec::new());
     };
     let first = Uid::new(last.get().saturating_sub(DRAFT_SEARCH_MESSAGES - 1));

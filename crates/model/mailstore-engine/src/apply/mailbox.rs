@@ -87,7 +87,7 @@ fn make_one(
     modseq: ModSeq,
 ) -> Result<MailboxId, Abort> {
     // The initial mailboxes are the administrator's choice and bypass the quota.
-    let limit = work.limits().mailboxes.filter(|_| !work.is_new());
+    let limit = if work.is_new() { None } else { work.limits().mailboxes };
     let counters = &mut work.counters;
     if limit.is_some_and(|limit| u64::from(counters.mailboxes) >= limit) {
         return Err(Rejection::OverQuota.into());

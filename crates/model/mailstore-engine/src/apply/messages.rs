@@ -32,7 +32,7 @@ pub(super) struct Incoming {
 }
 
 impl Incoming {
-    /// Builds it from a new message, with flags in the mailbox's keyword table.
+    /// Builds the incoming message from a new message, with flags in the mailbox's keyword table.
     pub(super) fn new(message: &NewMessage, flags: FlagBits) -> Self {
         Self {
             blob: message.blob,
@@ -45,7 +45,7 @@ impl Incoming {
         }
     }
 
-    /// Builds it from an existing message, with flags in the target mailbox's keyword table.
+    /// Builds the incoming message from an existing message, with flags in the target mailbox's keyword table.
     pub(super) fn from_record(record: &MessageRecord, flags: FlagBits) -> Self {
         Self {
             blob: record.blob,

@@ -10,7 +10,10 @@ use mailstore::uid_set::UidSet;
 pub(super) fn claim(work: &mut Workspace<'_>, id: MailboxId, below: Option<Uid>) -> Result<Reply, Abort> {
     let mailbox = &work.mailbox(id)?.mailbox;
     let nothing = Ok(Reply::RecentClaimed { first: None });
-    let Some(first) = mailbox.first_recent_uid.filter(|_| mailbox.recent > 0) else {
+    if mailbox.recent == 0 {
+        return nothing;
+    }
+    let Some(first) = mailbox.first_recent_uid else {
         return nothing;
     };
     let end = match (below, mailbox.uid_next) {

@@ -30,7 +30,9 @@ pub(super) fn change(work: &mut Workspace<'_>, change: &GrantChange) -> Result<R
     virtual_mailbox::check_real(work, mailbox)?;
     let account = change.to.account();
     // It would look as if it hid the mailbox.
-    if let Some(account) = account.filter(|_| change.denied && change.added != Rights::NONE)
+    if let Some(account) = account
+        && change.denied
+        && change.added != Rights::NONE
         && crate::read::members(work.stored())?.contains_key(&account)
     {
         return Err(Rejection::NotPermitted.into());

@@ -310,7 +310,9 @@ fn settle(
             Some(policy) => undelete::retain_after(work, transfer.mailbox, &gone, policy, |work| {
                 remove_messages(work, transfer.mailbox, &gone).map(drop)
             })?,
-            None => drop(remove_messages(work, transfer.mailbox, &gone)?),
+            None => {
+                remove_messages(work, transfer.mailbox, &gone)?;
+            }
         }
     }
     work.delete(key::transfer(number));

@@ -73,7 +73,7 @@ pub(super) fn set_search(
     let mailbox = &mut work.mailbox_mut(id)?.mailbox;
     mailbox.is_virtual = search.is_some();
     // Messages are `\Recent` only in their source mailbox.
-    mailbox.first_recent_uid = mailbox.uid_next.filter(|_| search.is_none());
+    mailbox.first_recent_uid = if search.is_some() { None } else { mailbox.uid_next };
     Ok(())
 }
 

@@ -54,7 +54,7 @@ pub(super) struct Workspace<'a> {
     pub(super) trigger: Option<Trigger>,
     /// Whether the entry has a [policy](mailstore::policy::EntryPolicy).
     pub(super) has_policy: bool,
-    /// Whether its policy selects the limits of feature level 11.
+    /// Whether the entry's policy selects the limits of feature level 11.
     pub(super) has_wide_limits: bool,
     /// Whether the messages that are removed have no content that a session could still read.
     pub(super) is_discarding: bool,

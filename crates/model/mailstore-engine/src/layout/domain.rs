@@ -40,7 +40,7 @@ impl DomainRow {
 pub(crate) struct MemberRow {
     pub(crate) storage_bytes: Option<u64>,
     pub(crate) is_team: bool,
-    /// Its name in the index of addresses, if it is there.
+    /// The account's name in the index of addresses, if it is there.
     pub(crate) name: Option<String>,
     pub(crate) changed: Timestamp,
 }

@@ -318,7 +318,7 @@ pub(crate) fn annotations_of(mailbox: Option<MailboxId>) -> KeyRange {
     starting_with(with_mailbox(kind::ANNOTATION, mailbox.unwrap_or(SERVER), 0))
 }
 
-/// Those that are private to one author; the shared ones for `None`.
+/// The keys of the annotations that are private to one author; the shared ones for `None`.
 pub(crate) fn annotations_by(mailbox: Option<MailboxId>, author: Option<AccountId>) -> KeyRange {
     let mut prefix = with_mailbox(kind::ANNOTATION, mailbox.unwrap_or(SERVER), 16);
     prefix.extend(author.unwrap_or(SHARED_USER).0);
@@ -433,7 +433,7 @@ pub(crate) fn back_refs(mailbox: MailboxId, source: MailboxId, block: u32) -> Ve
     key
 }
 
-/// The same from block `first` to block `last`, both included.
+/// The keys of the back references from block `first` to block `last`, both included.
 pub(crate) fn back_ref_blocks(mailbox: MailboxId, source: MailboxId, first: u32, last: u32) -> KeyRange {
     back_refs(mailbox, source, first)..back_refs(mailbox, source, last.saturating_add(1))
 }

@@ -25,9 +25,9 @@ pub(crate) struct DeletedMailboxRow {
     pub(crate) special_use: SpecialUse,
     pub(crate) subscribed: bool,
     pub(crate) deleted: Timestamp,
-    /// Its messages, by UID in the mailbox of deleted messages.
+    /// The mailbox's messages, by UID in the mailbox of deleted messages.
     pub(crate) messages: UidSet,
-    /// Its successor, if it has been restored.
+    /// The mailbox's successor, if it has been restored.
     pub(crate) restored: Option<MailboxId>,
 }
 

@@ -30,33 +30,21 @@ pub(super) fn profile_and_counters(rows: &dyn ReadRows) -> Result<Option<(Profil
 }
 
 /// Returns the account; `None` when there is none.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn account(rows: &dyn ReadRows) -> Result<Option<Account>, ReadError> {
     Ok(profile_and_counters(rows)?.map(|(profile, counters)| profile.account(&counters)))
 }
 
 /// Returns the ID of the account's next new mailbox.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn next_mailbox_id(rows: &dyn ReadRows) -> Result<MailboxId, ReadError> {
     Ok(MailboxId(counters(rows)?.map_or(1, |counters| counters.next_mailbox)))
 }
 
 /// Returns whether the account exists and is neither suspended nor removed.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn is_active(rows: &dyn ReadRows) -> Result<bool, ReadError> {
     Ok(profile_and_counters(rows)?.is_some_and(|(profile, _)| profile.state == AccountState::Active))
 }
 
 /// Returns the account as shown to administrators, without credentials.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn account_info(rows: &dyn ReadRows) -> Result<Option<AccountInfo>, ReadError> {
     let Some((profile, counters)) = profile_and_counters(rows)? else {
         return Ok(None);
@@ -98,9 +86,6 @@ pub(crate) fn aliases(rows: &dyn ReadRows) -> Result<BTreeSet<Address>, ReadErro
 }
 
 /// Returns the account's body encryption keys, oldest first.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn body_keys(rows: &dyn ReadRows) -> Result<Vec<BodyKey>, ReadError> {
     let row = rows.get(key::BODY_KEYS)?;
     let keys = row.map(|row| rows_of_keys::decode(&row)).transpose()?;
@@ -108,9 +93,6 @@ pub fn body_keys(rows: &dyn ReadRows) -> Result<Vec<BodyKey>, ReadError> {
 }
 
 /// Returns the quota limits and usage.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn quota(rows: &dyn ReadRows) -> Result<Option<Quota>, ReadError> {
     Ok(profile_and_counters(rows)?.map(|(profile, counters)| Quota {
         limits: profile.limits,
@@ -120,9 +102,6 @@ pub fn quota(rows: &dyn ReadRows) -> Result<Option<Quota>, ReadError> {
 }
 
 /// Returns the account's quota usage in percent, if it has crossed one of these levels since the last warning.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn quota_warning(rows: &dyn ReadRows, levels: &[u8]) -> Result<Option<u8>, ReadError> {
     let used = profile_and_counters(rows)?.and_then(|(profile, counters)| {
         let used = profile.limits.used_percent(&counters.usage);
@@ -133,9 +112,6 @@ pub fn quota_warning(rows: &dyn ReadRows, levels: &[u8]) -> Result<Option<u8>, R
 }
 
 /// Returns the address record; `None` when the address is free.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn address_record(rows: &dyn ReadRows) -> Result<Option<AddressRecord>, ReadError> {
     let row = rows.get(key::ADDRESS)?;
     let row = row.map(|row| AddressRow::decode(&row)).transpose()?;
@@ -143,9 +119,6 @@ pub fn address_record(rows: &dyn ReadRows) -> Result<Option<AddressRecord>, Read
 }
 
 /// Returns when the address record was last written; `None` when the address is free.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn address_changed_at(rows: &dyn ReadRows) -> Result<Option<mailstore::time::Timestamp>, ReadError> {
     let row = rows.get(key::ADDRESS)?;
     let row = row.map(|row| AddressRow::decode(&row)).transpose()?;
@@ -153,9 +126,6 @@ pub fn address_changed_at(rows: &dyn ReadRows) -> Result<Option<mailstore::time:
 }
 
 /// Returns the log index that last changed the subject; `None` when there is none.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn applied_index(rows: &dyn ReadRows) -> Result<Option<u64>, ReadError> {
     if let Some(counters) = counters(rows)? {
         return Ok(Some(counters.index));
@@ -206,17 +176,11 @@ pub fn check_append(
 }
 
 /// Returns the time of an account's last entry.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn changed_at(rows: &dyn ReadRows) -> Result<Option<mailstore::time::Timestamp>, ReadError> {
     Ok(counters(rows)?.map(|counters| counters.log_time))
 }
 
 /// Returns whether the messages await their [new UIDs](mailstore::numbering::NumberingCommand::Renumber).
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn needs_renumbering(rows: &dyn ReadRows) -> Result<bool, ReadError> {
     let profile = rows.get(key::PROFILE)?.map(|row| Profile::decode(&row)).transpose()?;
     Ok(profile.is_some_and(|profile| profile.marks.has(mailstore::border::AccountMarks::NEEDS_RENUMBERING)))

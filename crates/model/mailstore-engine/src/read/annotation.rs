@@ -53,9 +53,6 @@ pub fn annotations(
 }
 
 /// Returns the private annotations that users other than the owner have on its mailboxes, by user.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn annotations_of_others(
     rows: &dyn ReadRows,
     owner: AccountId,
@@ -67,7 +64,8 @@ pub fn annotations_of_others(
     })?;
     let mut found = BTreeMap::<_, Vec<_>>::new();
     for (key, value) in stored {
-        if let Some(id) = key.mailbox.filter(|_| !key.is_for(owner))
+        if let Some(id) = key.mailbox
+            && !key.is_for(owner)
             && let Some(mailbox) = mailbox(rows, &MailboxRef::Id(id))?
         {
             found.entry(key.user).or_default().push(ImportedAnnotation {

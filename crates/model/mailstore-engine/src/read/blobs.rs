@@ -17,9 +17,6 @@ use mailstore::uid_set::UidSet;
 
 /// Calls `visit` with the blob of every message of the account, once per message. This includes expunged messages that
 /// sessions may still fetch, queued transfers and outgoing mail. Some of them may be [offloaded](super::local_blobs).
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn live_blobs(rows: &dyn ReadRows, visit: &mut dyn FnMut(BlobId)) -> Result<(), ReadError> {
     // A virtual mailbox's messages are stored in their source mailboxes, or have been expunged there.
     let mut virtual_mailboxes = BTreeSet::new();
@@ -56,9 +53,6 @@ pub fn live_blobs(rows: &dyn ReadRows, visit: &mut dyn FnMut(BlobId)) -> Result<
 
 /// Returns whether a mailbox of the account holds a message with this blob that is not flagged `\Deleted`. Reads the
 /// records of all messages.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn holds_message(rows: &dyn ReadRows, blob: BlobId) -> Result<bool, ReadError> {
     let mut found = Vec::new();
     scan(rows, &key::all_fixed(), &mut |key, value| {
@@ -82,9 +76,6 @@ pub fn holds_message(rows: &dyn ReadRows, blob: BlobId) -> Result<bool, ReadErro
 
 /// Returns a hash over all rows of the subject in key order. It is equal on all replicas that have applied the same
 /// entries to the subject.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn state_hash(rows: &dyn ReadRows) -> Result<u128, ReadError> {
     let mut hash = Xxh3::new();
     scan(rows, &key::everything(), &mut |key, value| {

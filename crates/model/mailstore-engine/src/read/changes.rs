@@ -46,9 +46,6 @@ pub(super) fn scan(
 
 /// Returns all mailboxes and subscriptions, sorted by name, and the accounts that share mailboxes with this one.
 /// Hierarchy levels with neither a mailbox nor a subscription are omitted; their descendants imply them.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn mailbox_tree(rows: &dyn ReadRows) -> Result<MailboxTree, ReadError> {
     let by_id = mailboxes(rows)?.into_iter().map(|mailbox| (mailbox.id, mailbox));
     let mut mailboxes: HashMap<_, _> = by_id.collect();
@@ -72,10 +69,6 @@ pub fn mailbox_tree(rows: &dyn ReadRows) -> Result<MailboxTree, ReadError> {
 }
 
 /// Returns all mailboxes, ascending by ID.
-///
-/// # Errors
-///
-/// Fails if a row cannot be read.
 pub fn mailboxes(rows: &dyn ReadRows) -> Result<Vec<Mailbox>, ReadError> {
     let mut mailboxes = Vec::new();
     scan(rows, &key::mailboxes(), &mut |_, value| {
@@ -86,9 +79,6 @@ pub fn mailboxes(rows: &dyn ReadRows) -> Result<Vec<Mailbox>, ReadError> {
 }
 
 /// Returns one mailbox; `None` when there is none.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn mailbox(rows: &dyn ReadRows, mailbox: &MailboxRef) -> Result<Option<Mailbox>, ReadError> {
     let id = match mailbox {
         MailboxRef::Id(id) => Some(*id),
@@ -106,9 +96,6 @@ pub fn mailbox(rows: &dyn ReadRows, mailbox: &MailboxRef) -> Result<Option<Mailb
 
 /// Returns the data for SELECT at a cost independent of mailbox size. Returns `None` if the mailbox does not exist, or
 /// if finding the first unseen message would require reading all flags.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn mailbox_summary(
     rows: &dyn ReadRows,
     reference: &MailboxRef,
@@ -155,9 +142,6 @@ fn first_unseen(rows: &dyn ReadRows, mailbox: &Mailbox) -> Result<Option<u32>, R
 
 /// Returns what changed in a mailbox after `since`; `None` if there is no such mailbox. Scans nothing if nothing
 /// changed, and otherwise the header of each block of 64 UIDs.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn changes(
     rows: &dyn ReadRows,
     reference: &MailboxRef,
@@ -199,9 +183,6 @@ pub fn changes(
 
 /// Returns the UIDs expunged after `since`; `None` if the expunge log does not reach back that far or there is no such
 /// mailbox.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn expunged(rows: &dyn ReadRows, id: MailboxId, since: ModSeq) -> Result<Option<UidSet>, ReadError> {
     match mailbox(rows, &MailboxRef::Id(id))? {
         Some(mailbox) if since >= mailbox.expunge_floor => logged(rows, id, since).map(Some),

@@ -17,18 +17,12 @@ use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::rights::{Grantee, Rights};
 
 /// Returns the domain; `None` when there is none.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn domain(rows: &dyn ReadRows) -> Result<Option<Domain>, ReadError> {
     let row = rows.get(key::DOMAIN)?.map(|row| DomainRow::decode(&row)).transpose()?;
     Ok(row.map(|row| row.domain))
 }
 
 /// Returns up to `limit` accounts of the domain, but at least one if it has any, from `first` on.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn domain_members(rows: &dyn ReadRows, first: AccountId, limit: usize) -> Result<Vec<Member>, ReadError> {
     let mut members = Vec::new();
     scan(rows, &key::members_from(first), &mut |key, row| {
@@ -45,9 +39,6 @@ pub fn domain_members(rows: &dyn ReadRows, first: AccountId, limit: usize) -> Re
 }
 
 /// Returns up to `limit` entries of the domain's index of addresses that follow `after`.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn domain_addresses(
     rows: &dyn ReadRows,
     after: &NamedAccount,
@@ -60,25 +51,16 @@ pub fn domain_addresses(
 }
 
 /// Returns whether that index has all of the domain's accounts.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn has_address_index(rows: &dyn ReadRows) -> Result<bool, ReadError> {
     Ok(AddressIndex::load(rows)?.entries >= domain(rows)?.map_or(0, |domain| domain.accounts))
 }
 
 /// Returns the domain's last survey.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn domain_survey(rows: &dyn ReadRows) -> Result<Option<Survey>, ReadError> {
     Ok(rows.get(key::SURVEY)?.map(|row| decode_survey(&row)).transpose()?)
 }
 
 /// Returns up to `limit` of the domain's links of one kind, but at least one if it has any.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn domain_links(
     rows: &dyn ReadRows,
     kind: LinkKind,
@@ -94,9 +76,6 @@ pub fn domain_links(
 }
 
 /// Returns the domains that an account names without being their member: by an alias, by a grant, or as a removed account.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn named_domains(rows: &dyn ReadRows) -> Result<BTreeSet<DomainName>, ReadError> {
     let Some((profile, counters)) = profile_and_counters(rows)? else {
         return Ok(BTreeSet::new());
@@ -112,7 +91,9 @@ pub fn named_domains(rows: &dyn ReadRows) -> Result<BTreeSet<DomainName>, ReadEr
         }
     }
     match Member::of(&account) {
-        Some((own, _)) => drop(named.remove(&own)),
+        Some((own, _)) => {
+            named.remove(&own);
+        }
         None if account.marks.has(AccountMarks::FORMER) => {}
         None => named.extend(DomainName::of(&account.address)),
     }

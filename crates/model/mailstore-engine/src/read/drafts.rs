@@ -18,9 +18,6 @@ use crate::rows::ReadRows;
 const REPLACEMENT_SECONDS: i64 = 60;
 
 /// Returns the deleted drafts, in the order of their deletion. Not every client gives its drafts the flag.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn deleted_drafts(rows: &dyn ReadRows) -> Result<Vec<MessageRecord>, ReadError> {
     let mut deleted = Vec::new();
     if let Some(retained) = mailbox(rows, &MailboxRef::Id(MailboxId::DELETED))? {

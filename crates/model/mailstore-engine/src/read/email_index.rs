@@ -12,18 +12,12 @@ use crate::layout::{email_index as layout, key};
 use crate::rows::ReadRows;
 
 /// Returns the counters of the index; the default if there is none.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn email_index(rows: &dyn ReadRows) -> Result<IndexHeader, ReadError> {
     let header = rows.get(key::EMAIL_INDEX)?.map(|row| layout::decode_header(&row));
     Ok(header.transpose()?.unwrap_or_default())
 }
 
 /// Calls `visit` with each indexed Email.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn indexed_emails(rows: &dyn ReadRows, visit: &mut dyn FnMut(IndexedEmail)) -> Result<(), ReadError> {
     scan(rows, &key::all_indexed_emails(), &mut |_, row| {
         layout::decode_emails(row)?.into_iter().for_each(&mut *visit);
@@ -32,18 +26,12 @@ pub fn indexed_emails(rows: &dyn ReadRows, visit: &mut dyn FnMut(IndexedEmail)) 
 }
 
 /// Returns the indexed mailboxes.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn indexed_mailboxes(rows: &dyn ReadRows) -> Result<Vec<IndexedMailbox>, ReadError> {
     let mailboxes = rows.get(key::INDEXED_MAILBOXES)?.map(|row| layout::decode_mailboxes(&row));
     Ok(mailboxes.transpose()?.unwrap_or_default())
 }
 
 /// Visits the rows of the log in order, from the first that has this change or a later one, until `visit` returns `false`.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn each_change_row(
     rows: &dyn ReadRows,
     from: State,
@@ -53,9 +41,6 @@ pub fn each_change_row(
 }
 
 /// Returns an expunged copy of an Email whose record is still retained.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn expunged_copy(
     rows: &dyn ReadRows,
     id: EmailId,
@@ -67,7 +52,7 @@ pub fn expunged_copy(
             .into_iter()
             .map(|removed| removed.record)
             .find(|record| record.email_id == id);
-        found = record.filter(|_| mailbox != MailboxId::DELETED).map(|record| (mailbox, record));
+        found = if mailbox == MailboxId::DELETED { None } else { record.map(|record| (mailbox, record)) };
         Ok(found.is_none())
     })?;
     Ok(found)

@@ -20,9 +20,6 @@ use mailstore::uid_set::UidSet;
 
 /// Returns the mailboxes that have messages older than the cutoff for their special use, taking the latest cutoff if
 /// several apply. Reads one row if the account has none of these uses, and otherwise the rows of all mailboxes.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn expired_mailboxes(
     rows: &dyn ReadRows,
     times: &[(SpecialUse, Timestamp)],
@@ -53,9 +50,6 @@ pub fn expired_mailboxes(
 }
 
 /// Returns whether [`UndeleteCommand::Redate`](mailstore::undelete::UndeleteCommand::Redate) would replace a date. Retries do not count.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn has_misdated_mail(rows: &dyn ReadRows, wrong: &RangeInclusive<Timestamp>) -> Result<bool, ReadError> {
     Ok(!misdated_blocks(rows, wrong)?.is_empty()
         || counters(rows)?.and_then(|counters| counters.removed_at).is_some_and(|time| wrong.contains(&time))
@@ -64,9 +58,6 @@ pub fn has_misdated_mail(rows: &dyn ReadRows, wrong: &RangeInclusive<Timestamp>)
 }
 
 /// Returns the outgoing mail that was queued or is due at one of these times.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn misdated_outgoing(
     rows: &dyn ReadRows,
     wrong: &RangeInclusive<Timestamp>,

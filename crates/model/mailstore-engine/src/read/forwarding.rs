@@ -9,9 +9,6 @@ use mailstore::forwarding::{Forwarding, VacationState};
 use mailstore::target::BoundTargets;
 
 /// Returns what an account does with its mail beside its script.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn forwarding(rows: &dyn ReadRows) -> Result<Forwarding, ReadError> {
     match rows.get(key::FORWARDING)? {
         Some(bytes) => Ok(row::decode::<proto::Forwarding, _>(&bytes)?),
@@ -20,9 +17,6 @@ pub fn forwarding(rows: &dyn ReadRows) -> Result<Forwarding, ReadError> {
 }
 
 /// Returns the vacation reply together with its annotation.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn vacation_state(rows: &dyn ReadRows, owner: AccountId) -> Result<VacationState, ReadError> {
     let saved = rows.get(&key::annotation(None, owner, &VacationState::entry()))?;
     Ok(VacationState {
@@ -32,9 +26,6 @@ pub fn vacation_state(rows: &dyn ReadRows, owner: AccountId) -> Result<VacationS
 }
 
 /// Returns the targets of a team address; `None` for any other account.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn team_targets(rows: &dyn ReadRows) -> Result<Option<BoundTargets>, ReadError> {
     let targets = forwarding(rows)?.forward.targets;
     let is_team = !targets.is_empty() && account(rows)?.is_some_and(|account| account.is_team());

@@ -51,9 +51,6 @@ pub(crate) fn name_app_password(rows: &dyn ReadRows, item: &mut HistoryItem) -> 
 }
 
 /// Returns whether the history has anything from before `horizon`, or without one, anything at all.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn is_history_overdue(rows: &dyn ReadRows, horizon: Option<Timestamp>) -> Result<bool, ReadError> {
     let is_old = |time| horizon.is_none_or(|horizon| time < horizon.0);
     let has_old_item = |stored: HistoryRingsRow| {
@@ -67,9 +64,6 @@ pub fn is_history_overdue(rows: &dyn ReadRows, horizon: Option<Timestamp>) -> Re
 }
 
 /// Returns a page of the history. `counted` is what the leader has not stored yet, and `retained` ends now.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn history(
     rows: &dyn ReadRows,
     query: &HistoryQuery,
@@ -113,7 +107,7 @@ pub fn history(
     let [arrivals_since, changes_since, settings_since] =
         Ring::ALL.map(|ring| stored.rings.get(ring as usize).map_or(began, |ring| ring.dropped.max(began)));
     Ok(History {
-        next: all.last().filter(|_| has_more).map(|(cursor, _)| cursor.clone()),
+        next: if has_more { all.last().map(|(cursor, _)| cursor.clone()) } else { None },
         items: all.into_iter().map(|(_, item)| item).collect(),
         arrivals_since,
         changes_since,

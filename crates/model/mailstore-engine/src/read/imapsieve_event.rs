@@ -13,17 +13,11 @@ use mailstore::ids::{AccountId, MailboxId};
 use mailstore::imapsieve_event::{IMAPSIEVE_SCRIPT_ENTRY, ImapSieveEvent};
 
 /// Returns whether the account has pending IMAPSIEVE events.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn has_imapsieve_events(rows: &dyn ReadRows) -> Result<bool, ReadError> {
     Ok(counters(rows)?.is_some_and(|counters| counters.imapsieve_events > 0))
 }
 
 /// Returns the oldest pending IMAPSIEVE event, if any.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn next_imapsieve_event(rows: &dyn ReadRows) -> Result<Option<ImapSieveEvent>, ReadError> {
     let mut next = None;
     scan(rows, &key::all_imapsieve_events(), &mut |_, value| {
@@ -35,9 +29,6 @@ pub fn next_imapsieve_event(rows: &dyn ReadRows) -> Result<Option<ImapSieveEvent
 
 /// Returns the name of the user's IMAPSIEVE script for a mailbox, verbatim. The mailbox annotation takes precedence,
 /// even if empty; without one, the server annotation applies (RFC 6785 §2.3.1).
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn imapsieve_script(rows: &dyn ReadRows, mailbox: MailboxId) -> Result<Option<Bytes>, ReadError> {
     // The entry is shared, so the user does not matter.
     let any_user = AccountId([0; 16]);
@@ -53,9 +44,6 @@ pub fn imapsieve_script(rows: &dyn ReadRows, mailbox: MailboxId) -> Result<Optio
 }
 
 /// Returns whether another mailbox, or the server, names an IMAPSIEVE script.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub(crate) fn has_other_imapsieve_script(
     rows: &dyn ReadRows,
     mailbox: Option<MailboxId>,

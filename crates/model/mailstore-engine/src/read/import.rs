@@ -76,8 +76,9 @@ pub(crate) fn origins_of(
         if !is_map {
             current = Some(origin);
             records.push(OriginRecord { mailbox: id, origin: decode_origin(row)?, uids: UidMap::new() });
-        } else if let Some(record) =
-            records.last_mut().filter(|_| mailbox.is_some() && current == Some(origin))
+        } else if let Some(record) = records.last_mut()
+            && mailbox.is_some()
+            && current == Some(origin)
         {
             record.uids.extend(decode_uid_map(row)?);
         }
@@ -130,9 +131,6 @@ pub(crate) fn is_mailbox_in_use(rows: &dyn ReadRows, row: &MailboxRow) -> Result
 }
 
 /// Like [`imported`], without the messages that only a restore added, which may exist nowhere else.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn imported_from_elsewhere(rows: &dyn ReadRows, mailbox: MailboxId) -> Result<UidSet, ReadError> {
     if account(rows)?.is_none_or(|account| account.restoration.is_none()) {
         return imported(rows, mailbox);
@@ -142,9 +140,6 @@ pub fn imported_from_elsewhere(rows: &dyn ReadRows, mailbox: MailboxId) -> Resul
 }
 
 /// Returns the local UIDs of all imported messages, including expunged ones.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn imported(rows: &dyn ReadRows, mailbox: MailboxId) -> Result<UidSet, ReadError> {
     let mut uids = UidSet::new();
     scan(rows, &key::all_imported(mailbox), &mut |_, row| {
@@ -155,9 +150,6 @@ pub fn imported(rows: &dyn ReadRows, mailbox: MailboxId) -> Result<UidSet, ReadE
 }
 
 /// Returns the POP3 unique-ids of imported messages, by local UID. Expunged messages may be included.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn uidls(
     rows: &dyn ReadRows,
     mailbox: MailboxId,

@@ -25,17 +25,11 @@ const LISTED_MAX: usize = 500;
 const NAME_CHARS_MAX: usize = 512;
 
 /// Returns the safeguards of an account.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn safeguards(rows: &dyn ReadRows) -> Result<Safeguards, ReadError> {
     Ok(profile_and_counters(rows)?.map(|(profile, _)| profile.safeguards).unwrap_or_default())
 }
 
 /// Returns the inventory as the rows have it: scripts without their targets, and all identities as the detail of one item.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn inventory(rows: &dyn ReadRows) -> Result<Inventory, ReadError> {
     let Some((profile, counters)) = profile_and_counters(rows)? else {
         return Ok(Inventory::default());

@@ -8,9 +8,6 @@ use mailstore::login::{AppPassword, LoginRules};
 use mailstore::time::Timestamp;
 
 /// Returns the login rules of an account.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn login_rules(rows: &dyn ReadRows) -> Result<LoginRules, ReadError> {
     let row = rows.get(key::LOGIN_RULES)?;
     let rules = row.map(|row| decode_rules(&row)).transpose()?;
@@ -18,9 +15,6 @@ pub fn login_rules(rows: &dyn ReadRows) -> Result<LoginRules, ReadError> {
 }
 
 /// Returns the app passwords of an account, with their credentials.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn app_passwords(rows: &dyn ReadRows) -> Result<Vec<AppPassword>, ReadError> {
     Ok(app_passwords_row(rows)?.passwords)
 }
@@ -32,17 +26,11 @@ pub(crate) fn app_passwords_row(rows: &dyn ReadRows) -> Result<AppPasswords, Rea
 }
 
 /// Returns the time of the last recorded login.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn last_login(rows: &dyn ReadRows) -> Result<Option<Timestamp>, ReadError> {
     Ok(last_use_row(rows)?.login)
 }
 
 /// Returns the time of the last recorded [use](mailstore::last_use).
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn last_use(rows: &dyn ReadRows) -> Result<Option<Timestamp>, ReadError> {
     Ok(last_use_row(rows)?.latest())
 }

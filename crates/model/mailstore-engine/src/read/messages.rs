@@ -12,9 +12,6 @@ use mailstore::uid_set::UidSet;
 
 /// Returns at most `limit` records of the requested messages, ascending by UID. To continue, request the UIDs above the
 /// last. Expunged messages whose records are still retained are included; other nonexistent UIDs are skipped.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn messages(
     rows: &dyn ReadRows,
     mailbox: MailboxId,
@@ -39,9 +36,6 @@ pub fn messages(
 }
 
 /// As [`messages`], without those that have been expunged.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn present_messages(
     rows: &dyn ReadRows,
     mailbox: MailboxId,
@@ -65,9 +59,6 @@ pub fn present_messages(
 
 /// Calls `visit` with each of these messages, which must ascend by UID, and its record. Messages that have been
 /// expunged but are still retained come last; other nonexistent messages are skipped.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn with_records(
     rows: &dyn ReadRows,
     mailbox: MailboxId,
@@ -102,9 +93,6 @@ pub fn with_records(
 
 /// Returns the states of the requested messages, ascending by UID. Expunged messages that are still retained are
 /// included with their last state.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn states(
     rows: &dyn ReadRows,
     mailbox: MailboxId,

@@ -22,26 +22,17 @@ use mailstore::time::Timestamp;
 use mailstore::uid_set::UidSet;
 
 /// Returns the counters of the account's packs.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn pack_counters(rows: &dyn ReadRows) -> Result<PackCounters, ReadError> {
     let counters = rows.get(key::PACK_COUNTERS)?.map(|row| offload::decode_counters(&row));
     Ok(counters.transpose()?.unwrap_or_default())
 }
 
 /// Returns one pack.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn pack(rows: &dyn ReadRows, id: PackId) -> Result<Option<Pack>, ReadError> {
     Ok(rows.get(&key::pack(id))?.map(|row| offload::decode(id, &row)).transpose()?)
 }
 
 /// Returns all packs, oldest first.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn packs(rows: &dyn ReadRows) -> Result<Vec<Pack>, ReadError> {
     let mut packs = Vec::new();
     scan(rows, &key::all_packs(), &mut |key, value| {
@@ -53,9 +44,6 @@ pub fn packs(rows: &dyn ReadRows) -> Result<Vec<Pack>, ReadError> {
 
 /// Calls `visit` with every blob that the nodes must keep: the [live](live_blobs) ones that no live pack holds, and the summaries of
 /// those packs. Any other blob may be garbage-collected.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn local_blobs(rows: &dyn ReadRows, visit: &mut dyn FnMut(BlobId)) -> Result<(), ReadError> {
     let packed = packed_bodies(rows, visit)?;
     live_blobs(rows, &mut |blob| {
@@ -66,9 +54,6 @@ pub fn local_blobs(rows: &dyn ReadRows, visit: &mut dyn FnMut(BlobId)) -> Result
 }
 
 /// Like [`local_blobs`], but may leave out those that it would also have found before the rows with these keys changed.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn local_blobs_of_changes(
     rows: &dyn ReadRows,
     changed: &[Bytes],
@@ -121,9 +106,6 @@ impl ReadRows for ChangedMessages<'_> {
 }
 
 /// Returns the bodies of the packs that became live after a time, as far as the account references them.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn offloaded_since(rows: &dyn ReadRows, since: Timestamp) -> Result<Vec<BlobId>, ReadError> {
     let mut names = BTreeSet::new();
     let mut blobs = Vec::new();
@@ -133,15 +115,16 @@ pub fn offloaded_since(rows: &dyn ReadRows, since: Timestamp) -> Result<Vec<Blob
         }
     }
     if !names.is_empty() {
-        live_blobs(rows, &mut |blob| blobs.extend(names.remove(&BodyName::of(blob)).then_some(blob)))?;
+        live_blobs(rows, &mut |blob| {
+            if names.remove(&BodyName::of(blob)) {
+                blobs.push(blob);
+            }
+        })?;
     }
     Ok(blobs)
 }
 
 /// Returns the messages that have one of these bodies, by mailbox.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn messages_with(
     rows: &dyn ReadRows,
     blobs: &BTreeSet<BlobId>,
@@ -158,10 +141,14 @@ pub(crate) fn messages_where(
     for mailbox in mailboxes(rows)?.into_iter().filter(|mailbox| !mailbox.is_saved_search()) {
         let mut uids = UidSet::new();
         first_messages(rows, mailbox.id, &mut |record| {
-            uids.extend(is_wanted(record).then_some(record.uid));
+            if is_wanted(record) {
+                uids.insert(record.uid);
+            }
             true
         })?;
-        found.extend((!uids.is_empty()).then_some((mailbox, uids)));
+        if !uids.is_empty() {
+            found.push((mailbox, uids));
+        }
     }
     Ok(found)
 }
@@ -176,9 +163,6 @@ fn mailboxes(rows: &dyn ReadRows) -> Result<Vec<Mailbox>, ReadError> {
 }
 
 /// Returns whether the account is in use, and a pack could be committed now.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn accepts_packs(rows: &dyn ReadRows) -> Result<bool, ReadError> {
     Ok(profile_and_counters(rows)?.is_some_and(|(profile, counters)| {
         counters.transfers == 0 && !matches!(profile.state, AccountState::Removed { .. })
@@ -186,9 +170,6 @@ pub fn accepts_packs(rows: &dyn ReadRows) -> Result<bool, ReadError> {
 }
 
 /// Returns whether the records of expunged messages keep bodies alive only because no entry has come to prune them.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn has_stale_expunged(rows: &dyn ReadRows, now: Timestamp) -> Result<bool, ReadError> {
     let oldest = counters(rows)?.and_then(|counters| counters.expunged_oldest);
     Ok(oldest.is_some_and(|oldest| oldest < now.before(EXPUNGED_RETENTION)))
@@ -196,9 +177,6 @@ pub fn has_stale_expunged(rows: &dyn ReadRows, now: Timestamp) -> Result<bool, R
 
 /// Returns the bodies that may be packed, with their sizes, in mailbox and UID order: those whose INTERNALDATE is before a time, except
 /// in Trash, Junk and deleted mail.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn offload_candidates(rows: &dyn ReadRows, before: Timestamp) -> Result<Vec<(BlobId, u32)>, ReadError> {
     let mut mailboxes = mailboxes(rows)?;
     mailboxes.retain(|mailbox| {

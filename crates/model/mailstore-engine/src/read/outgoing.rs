@@ -17,25 +17,16 @@ use mailstore::outgoing::{Outgoing, OutgoingNumber, OutgoingQueue, Route};
 use mailstore::time::Timestamp;
 
 /// Returns whether the account has queued outgoing mail, due or not.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn has_outgoing(rows: &dyn ReadRows) -> Result<bool, ReadError> {
     Ok(outgoing_count(rows)? > 0)
 }
 
 /// Returns the length of the queue.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn outgoing_count(rows: &dyn ReadRows) -> Result<u32, ReadError> {
     Ok(counters(rows)?.map_or(0, |counters| counters.outgoing))
 }
 
 /// Returns whether the mail for the smarthost is held, because the account is suspended or removed.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn is_outgoing_held(rows: &dyn ReadRows) -> Result<bool, ReadError> {
     Ok(profile_and_counters(rows)?.is_none_or(|(profile, _)| profile.holds_outgoing()))
 }
@@ -51,9 +42,6 @@ fn entry(rows: &dyn ReadRows, row: &Bytes) -> Result<Outgoing, ReadError> {
 }
 
 /// Returns the entry of a route whose next attempt is due first; `None` if there is none.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn next_outgoing(rows: &dyn ReadRows, route: Route) -> Result<Option<Outgoing>, ReadError> {
     let mut next = None;
     scan(rows, &key::all_outgoing_due(route), &mut |key, _| {
@@ -69,9 +57,6 @@ pub fn next_outgoing(rows: &dyn ReadRows, route: Route) -> Result<Option<Outgoin
 }
 
 /// Returns a summary of the queue, with the next entry of a route; `None` if it has none.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn outgoing_queue(rows: &dyn ReadRows, route: Route) -> Result<Option<OutgoingQueue>, ReadError> {
     let Some(next) = next_outgoing(rows, route)? else {
         return Ok(None);
@@ -87,9 +72,6 @@ pub fn outgoing_queue(rows: &dyn ReadRows, route: Route) -> Result<Option<Outgoi
 }
 
 /// Like [`outgoing_queue`] for the smarthost, as if the scheduled mail that has had no attempt were not there.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn released_queue(rows: &dyn ReadRows) -> Result<Option<OutgoingQueue>, ReadError> {
     let mut numbers = Vec::new();
     scan(rows, &key::all_outgoing_due(Route::Smarthost), &mut |key, _| {
@@ -115,14 +97,11 @@ pub struct ScheduledMail {
     pub bytes: u64,
     /// The messages that have not begun to leave.
     pub waiting: u64,
-    /// The recipients of those, who are not charged to the sending limit yet.
+    /// The recipients of the scheduled messages, who are not charged to the sending limit yet.
     pub recipients: u64,
 }
 
 /// Returns the totals of the queued mail that a user has scheduled.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn scheduled_mail(rows: &dyn ReadRows) -> Result<ScheduledMail, ReadError> {
     let mut total = ScheduledMail::default();
     scan(rows, &key::all_outgoing(), &mut |_, value| {
@@ -144,9 +123,6 @@ pub fn scheduled_mail(rows: &dyn ReadRows) -> Result<ScheduledMail, ReadError> {
 }
 
 /// Returns the oldest `count` entries queued after `after`, or from the start if it is `None`.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn outgoing_after(
     rows: &dyn ReadRows,
     after: Option<OutgoingNumber>,
@@ -165,9 +141,6 @@ pub fn outgoing_after(
 }
 
 /// Returns the mail that was queued since a time and needs one of the missing blobs.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn incomplete_outgoing(
     rows: &dyn ReadRows,
     since: Timestamp,

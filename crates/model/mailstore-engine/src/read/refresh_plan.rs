@@ -41,9 +41,9 @@ pub struct SourceChanges {
     pub since: ModSeq,
     /// The messages.
     pub messages: UidSet,
-    /// Those of them that are shown.
+    /// The changed messages that are shown.
     pub(crate) shown: UidSet,
-    /// Those of them that stay shown even if they no longer match, because another session may be reading them.
+    /// The changed messages that stay shown even if they no longer match, because another session may be reading them.
     pub(crate) held: UidSet,
     /// Messages that are shown and have new flags or were expunged.
     pub(crate) changed: UidSet,

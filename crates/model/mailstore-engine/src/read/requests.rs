@@ -9,9 +9,6 @@ use mailstore::ids::RequestId;
 
 /// Returns the recorded outcome of a request, if it is still retained. [`apply`](crate::apply()) replies with it
 /// regardless of the retried command.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn recorded(rows: &dyn ReadRows, request: &RequestId) -> Result<Option<Outcome>, ReadError> {
     let row = rows.get(&key_of(request))?;
     let row = row.map(|row| RequestRow::decode(&row)).transpose()?;

@@ -21,9 +21,6 @@ use mailstore::rights::{AccountAccess, Grant, MailboxAccess, Rights, SharingNoti
 use mailstore::sharing::Visitor;
 
 /// Returns a non-owner's rights in a mailbox; `None` if the mailbox does not exist.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn rights(
     rows: &dyn ReadRows,
     user: &Visitor,
@@ -47,7 +44,7 @@ struct Owner {
 }
 
 impl Owner {
-    /// Returns those rights in a mailbox. A virtual one could show mail that was deleted.
+    /// Returns the rights that the user has as a member in a mailbox. A virtual mailbox could show mail that was deleted.
     fn derived_in(&self, mailbox: &Mailbox) -> Rights {
         if mailbox.is_virtual { Rights::NONE } else { self.derived }
     }
@@ -91,9 +88,6 @@ fn owner(rows: &dyn ReadRows, user: &Visitor) -> Result<Option<Owner>, ReadError
 }
 
 /// Returns a non-owner's rights in the nearest existing ancestor of a name (RFC 4314 §4). If there is none, only a member has any.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn rights_above(rows: &dyn ReadRows, user: &Visitor, name: &MailboxName) -> Result<Rights, ReadError> {
     let mut above = name.parent();
     while let Some(name) = above {
@@ -106,9 +100,6 @@ pub fn rights_above(rows: &dyn ReadRows, user: &Visitor, name: &MailboxName) -> 
 }
 
 /// Returns whether a non-owner has any of these rights in any mailbox.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn has_rights_in_any_mailbox(
     rows: &dyn ReadRows,
     user: &Visitor,
@@ -245,9 +236,6 @@ fn of_member(rows: &dyn ReadRows, owner: &Owner, user: &Visitor) -> Result<Vec<M
 }
 
 /// Returns the members of the account, whether or not a border blocks them.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn members(rows: &dyn ReadRows) -> Result<Members, ReadError> {
     Ok(members_row(rows)?.members)
 }
@@ -260,9 +248,6 @@ pub(crate) fn members_row(rows: &dyn ReadRows) -> Result<MembersRow, ReadError> 
 }
 
 /// Returns whether another account is a member of this one, without decoding the others.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn is_member(rows: &dyn ReadRows, account: AccountId) -> Result<bool, ReadError> {
     match rows.get(key::ACCOUNT_MEMBERS)? {
         Some(row) => Ok(MembersRow::lists(&row, account)?),
@@ -271,9 +256,6 @@ pub fn is_member(rows: &dyn ReadRows, account: AccountId) -> Result<bool, ReadEr
 }
 
 /// Returns the accounts that have this one as a member, with their addresses, as their last notices have told.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn memberships(rows: &dyn ReadRows) -> Result<BTreeMap<AccountId, Address>, ReadError> {
     let mut found = BTreeMap::new();
     scan(rows, &key::all_sharers(), &mut |key, row| {
@@ -286,9 +268,6 @@ pub fn memberships(rows: &dyn ReadRows) -> Result<BTreeMap<AccountId, Address>, 
 }
 
 /// Returns the ACL entries of all mailboxes.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn all_grants(rows: &dyn ReadRows) -> Result<Vec<(MailboxName, Grant)>, ReadError> {
     let mut lists = Vec::new();
     scan(rows, &key::all_grants(), &mut |key, row| {
@@ -304,17 +283,11 @@ pub fn all_grants(rows: &dyn ReadRows) -> Result<Vec<(MailboxName, Grant)>, Read
 }
 
 /// Returns the ACL of one mailbox.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn grants_on(rows: &dyn ReadRows, mailbox: MailboxId) -> Result<Vec<Grant>, ReadError> {
     grants(rows, &key::grants(mailbox))
 }
 
 /// Returns the accounts that share mailboxes with this one.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn sharers(rows: &dyn ReadRows) -> Result<Vec<AccountId>, ReadError> {
     let mut sharers = Vec::new();
     scan(rows, &key::all_sharers(), &mut |key, _| {
@@ -325,9 +298,6 @@ pub fn sharers(rows: &dyn ReadRows) -> Result<Vec<AccountId>, ReadError> {
 }
 
 /// Returns the next pending sharing notice; `None` if all are acknowledged.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn next_sharing_notice(rows: &dyn ReadRows) -> Result<Option<SharingNotice>, ReadError> {
     if counters(rows)?.is_none_or(|counters| counters.sharing_notices == 0) {
         // Avoid scanning what may be thousands of acknowledged notices.

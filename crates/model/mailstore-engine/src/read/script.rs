@@ -12,9 +12,6 @@ use mailstore::script::{Script, ScriptList, ScriptName, TrackingKey, TrackingRec
 use mailstore::time::Timestamp;
 
 /// Returns the scripts of an account, and which one is active.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn scripts(rows: &dyn ReadRows) -> Result<ScriptList, ReadError> {
     let row = rows.get(key::SCRIPTS)?;
     let list = row.map(|row| script_rows::decode(&row)).transpose()?;
@@ -22,18 +19,12 @@ pub fn scripts(rows: &dyn ReadRows) -> Result<ScriptList, ReadError> {
 }
 
 /// Returns the content of a script; `None` if it does not exist.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn script(rows: &dyn ReadRows, name: &ScriptName) -> Result<Option<Bytes>, ReadError> {
     let row = rows.get(&key::script(name))?;
     Ok(row.map(|row| raw_value::decode(&row)).transpose()?)
 }
 
 /// Returns the active script, if there is one.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn active_script(rows: &dyn ReadRows) -> Result<Option<Script>, ReadError> {
     let Some(name) = scripts(rows)?.active else {
         return Ok(None);
@@ -43,9 +34,6 @@ pub fn active_script(rows: &dyn ReadRows) -> Result<Option<Script>, ReadError> {
 }
 
 /// Returns whether an unexpired tracking record exists at `now`.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn is_tracked(rows: &dyn ReadRows, tracking: TrackingKey, now: Timestamp) -> Result<bool, ReadError> {
     let Some(row) = rows.get(&key::tracking(tracking))? else {
         return Ok(false);
@@ -55,9 +43,6 @@ pub fn is_tracked(rows: &dyn ReadRows, tracking: TrackingKey, now: Timestamp) ->
 }
 
 /// Returns all tracking records, marked as new so that they can be written to an account that has none.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn tracking_records(rows: &dyn ReadRows) -> Result<Vec<TrackingRecord>, ReadError> {
     let mut tracking_records = Vec::new();
     scan(rows, &key::all_tracking_expiries(), &mut |name, _| {

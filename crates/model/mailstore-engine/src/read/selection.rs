@@ -41,7 +41,7 @@ pub struct Removal {
     pub rank: u32,
     /// The deleted messages that no undo has restored.
     pub uids: UidSet,
-    /// Those of them that had `\Deleted`.
+    /// The removed messages that had `\Deleted`.
     pub(crate) marked: UidSet,
     /// The matching messages that were deleted before.
     pub withheld: UidSet,
@@ -66,9 +66,6 @@ impl Removal {
 }
 
 /// Returns the removal with this ID.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn removal(rows: &dyn ReadRows, id: &str) -> Result<Option<Removal>, ReadError> {
     Ok(rows.get(&key::removal(id))?.as_ref().map(Removal::decode).transpose()?)
 }
@@ -84,9 +81,6 @@ pub(crate) fn all_removals(rows: &dyn ReadRows) -> Result<Vec<(Vec<u8>, Removal)
 }
 
 /// Returns by how much the deleted mail would exceed its limits with this much more.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn deleted_surplus(rows: &dyn ReadRows, mut more: QuotaUsage) -> Result<QuotaUsage, ReadError> {
     if let Some(deleted) = mailbox(rows, &MailboxRef::Id(MailboxId::DELETED))? {
         more.storage_bytes += deleted.size_bytes;
@@ -100,9 +94,6 @@ pub fn deleted_surplus(rows: &dyn ReadRows, mut more: QuotaUsage) -> Result<Quot
 }
 
 /// Returns the deleted messages that an administrator has removed.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn removed_uids(rows: &dyn ReadRows) -> Result<UidSet, ReadError> {
     let removals = all_removals(rows)?;
     Ok(removals.iter().flat_map(|(_, removal)| removal.uids.iter().chain(removal.withheld.iter())).collect())
@@ -118,9 +109,6 @@ fn hidden_uids(rows: &dyn ReadRows) -> Result<UidSet, ReadError> {
 }
 
 /// Returns the messages that match the mailbox, the period and the flag of a selection.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn candidates(rows: &dyn ReadRows, selection: &MailSelection) -> Result<Vec<Candidates>, ReadError> {
     // An internal date has whole seconds.
     let period = selection.since.map_or(0, |since| since / 1000 * 1000)..selection.before.unwrap_or(u64::MAX);
@@ -152,16 +140,15 @@ pub fn candidates(rows: &dyn ReadRows, selection: &MailSelection) -> Result<Vec<
                     .retain(|(_, record)| origins.get(&record.uid).is_none_or(|id| !skipped.contains(id)));
             }
         }
-        found.extend((!messages.is_empty()).then_some(Candidates { mailbox, messages }));
+        if !messages.is_empty() {
+            found.push(Candidates { mailbox, messages });
+        }
     }
     Ok(found)
 }
 
 /// Returns those of the deleted messages that the user has lost: all of a deleted mailbox, and otherwise one copy of each that the
 /// account no longer has, preferably from outside Trash. No copy of a hidden removal's messages counts.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn lost(
     rows: &dyn ReadRows,
     found: &FoundDeleted,

@@ -9,18 +9,12 @@ use mailstore::ids::Slot;
 use mailstore::slots::{InstallProgress, SlotState};
 
 /// Returns the state of a slot; `None` if no move has touched it.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn slot_state(header: &dyn ReadRows, slot: Slot) -> Result<Option<SlotState>, ReadError> {
     let row = header.get(&key::slot(slot))?;
     Ok(row.map(|row| slots::decode_state(&row)).transpose()?)
 }
 
 /// Returns the states of all slots that a move has touched, ascending.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn slot_states(header: &dyn ReadRows) -> Result<Vec<(Slot, SlotState)>, ReadError> {
     let mut states = Vec::new();
     scan(header, &key::all_slots(), &mut |key, row| {
@@ -32,9 +26,6 @@ pub fn slot_states(header: &dyn ReadRows) -> Result<Vec<(Slot, SlotState)>, Read
 
 /// Checks that this group serves reads for the slot. A source does so until it releases the slot, because no other
 /// group accepts writes before then.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn check_slot(header: &dyn ReadRows, slot: Slot) -> Result<Result<(), Rejection>, ReadError> {
     Ok(match slot_state(header, slot)? {
         None | Some(SlotState::Owned { .. } | SlotState::Frozen { .. }) => Ok(()),
@@ -44,18 +35,12 @@ pub fn check_slot(header: &dyn ReadRows, slot: Slot) -> Result<Result<(), Reject
 }
 
 /// Returns the progress of the subject's copy; `None` if the subject did not come from another group.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn arrival(rows: &dyn ReadRows) -> Result<Option<InstallProgress>, ReadError> {
     let row = rows.get(key::ARRIVAL)?;
     Ok(row.map(|row| slots::decode_arrival(&row)).transpose()?)
 }
 
 /// Returns whether the subject has any row other than that of [`arrival`].
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn exists(rows: &dyn ReadRows) -> Result<bool, ReadError> {
     let mut found = false;
     scan(rows, &key::everything(), &mut |key, _| {

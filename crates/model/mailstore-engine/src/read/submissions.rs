@@ -10,9 +10,6 @@ use crate::layout::row::read;
 use crate::rows::ReadRows;
 
 /// Returns the selected records that exist, including those that a client has destroyed.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn submissions(
     rows: &dyn ReadRows,
     selection: &SubmissionSelection,
@@ -31,9 +28,6 @@ pub fn submissions(
 }
 
 /// Returns one record.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn submission(rows: &dyn ReadRows, id: &[u8]) -> Result<Option<SubmissionRecord>, ReadError> {
     Ok(rows.get(&key::submission(id))?.map(|row| read(&row)).transpose()?)
 }

@@ -8,17 +8,11 @@ use crate::rows::ReadRows;
 use mailstore::transfer::{Transfer, TransferNumber, TransferState};
 
 /// Returns whether the account has pending transfers or sharing notices.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn has_transfers(rows: &dyn ReadRows) -> Result<bool, ReadError> {
     Ok(counters(rows)?.is_some_and(|counters| counters.transfers > 0 || counters.sharing_notices > 0))
 }
 
 /// Returns the next transfer to send, if any.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn next_transfer(rows: &dyn ReadRows) -> Result<Option<Transfer>, ReadError> {
     let mut next = None;
     scan(rows, &key::all_transfers(), &mut |_, row| {
@@ -29,9 +23,6 @@ pub fn next_transfer(rows: &dyn ReadRows) -> Result<Option<Transfer>, ReadError>
 }
 
 /// Returns all queued transfers.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn transfers(rows: &dyn ReadRows) -> Result<Vec<Transfer>, ReadError> {
     let mut all = Vec::new();
     scan(rows, &key::all_transfers(), &mut |_, row| {
@@ -42,18 +33,12 @@ pub fn transfers(rows: &dyn ReadRows) -> Result<Vec<Transfer>, ReadError> {
 }
 
 /// Returns one queued transfer, without reading the others.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn queued_transfer(rows: &dyn ReadRows, number: TransferNumber) -> Result<Option<Transfer>, ReadError> {
     let row = rows.get(&key::transfer(number))?;
     Ok(row.map(|row| rows_of_transfers::decode(&row)).transpose()?)
 }
 
 /// Returns the state of a transfer; `None` if it is unknown or no longer retained.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn transfer_state(
     rows: &dyn ReadRows,
     number: TransferNumber,
@@ -67,9 +52,6 @@ pub fn transfer_state(
 }
 
 /// Returns the length of the transfer queue.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn transfer_count(rows: &dyn ReadRows) -> Result<u32, ReadError> {
     Ok(counters(rows)?.map_or(0, |counters| counters.transfers))
 }

@@ -23,9 +23,6 @@ const TREE_TIME: Duration = Duration::from_mins(10);
 
 /// Returns the mail deleted in `since..before`, from one mailbox or from all. See
 /// [`DeletedQuery::mailbox`](mailstore::undelete::DeletedQuery::mailbox).
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn deleted(
     rows: &dyn ReadRows,
     name: Option<&MailboxName>,
@@ -122,9 +119,6 @@ pub(crate) fn deleted_mailbox_rows(rows: &dyn ReadRows) -> Result<Vec<DeletedMai
 
 /// Returns the total size in bytes of an account's deleted messages, and whether
 /// [`UndeleteCommand::Expire`](mailstore::undelete::UndeleteCommand::Expire) with this time and name would change anything.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn deleted_maintenance_status(
     rows: &dyn ReadRows,
     deleted_before: Timestamp,

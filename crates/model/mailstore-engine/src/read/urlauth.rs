@@ -14,9 +14,6 @@ use mailstore::query::MailboxRef;
 use mailstore::urlauth::{AccessKey, UrlAuth};
 
 /// Returns the access key of a mailbox; `None` when there is no such mailbox or it has none yet.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn access_key_of(rows: &dyn ReadRows, name: &MailboxName) -> Result<Option<AccessKey>, ReadError> {
     let Some(mailbox) = mailbox(rows, &MailboxRef::Name(name.clone()))? else {
         return Ok(None);
@@ -27,9 +24,6 @@ pub fn access_key_of(rows: &dyn ReadRows, name: &MailboxName) -> Result<Option<A
 
 /// Returns the message that a URLAUTH URL refers to, without checking authorisation; `None` if it does not exist or the
 /// account is not active. An expunged message becomes unreachable immediately.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn urlauth_target(
     rows: &dyn ReadRows,
     url: &UrlAuth,

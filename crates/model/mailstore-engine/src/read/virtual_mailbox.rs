@@ -16,9 +16,6 @@ use mailstore::uid_set::UidSet;
 use mailstore::virtual_mailbox::{RefreshKind, RefreshOptions, SavedSearch};
 
 /// Returns the saved search of a virtual mailbox; `None` for any other mailbox.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn saved_search(rows: &dyn ReadRows, id: MailboxId) -> Result<Option<SavedSearch>, ReadError> {
     let row = rows.get(&key::virtual_mailbox(id))?;
     let row = row.map(|row| VirtualMailboxRow::decode(&row)).transpose()?;
@@ -27,9 +24,6 @@ pub fn saved_search(rows: &dyn ReadRows, id: MailboxId) -> Result<Option<SavedSe
 
 /// Returns the messages to evaluate in order to refresh a virtual mailbox; `None` if nothing in the account has changed
 /// or the mailbox is not virtual.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn refresh_plan(
     rows: &dyn ReadRows,
     id: MailboxId,

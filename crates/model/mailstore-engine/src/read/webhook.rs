@@ -8,9 +8,6 @@ use mailstore::codec::proto;
 use mailstore::webhook::{EventNumber, EventQueue, WebhookEvent};
 
 /// Returns the state of an account's queue.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn event_queue(rows: &dyn ReadRows) -> Result<EventQueue, ReadError> {
     match rows.get(key::WEBHOOK_QUEUE)? {
         Some(bytes) => Ok(row::decode::<proto::WebhookQueue, _>(&bytes)?),
@@ -19,17 +16,11 @@ pub fn event_queue(rows: &dyn ReadRows) -> Result<EventQueue, ReadError> {
 }
 
 /// Returns whether the receiver has yet to acknowledge events, or their loss.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn has_events(rows: &dyn ReadRows) -> Result<bool, ReadError> {
     event_queue(rows).map(|queue| !queue.is_empty())
 }
 
 /// Returns up to `count` events that follow this one, but at least one if there is any.
-///
-/// # Errors
-/// If the tables cannot be read.
 pub fn events_after(
     rows: &dyn ReadRows,
     after: EventNumber,

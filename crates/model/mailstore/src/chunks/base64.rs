@@ -80,7 +80,7 @@ pub(super) fn unpack(mut packed: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
         text: section(&mut packed, bytes_max)?,
         data: section(&mut packed, bytes_max)?,
     };
-    parts.join(bytes_max).filter(|_| packed.is_empty())
+    if packed.is_empty() { parts.join(bytes_max) } else { None }
 }
 
 fn section<'a>(packed: &mut &'a [u8], bytes_max: usize) -> Option<Cow<'a, [u8]>> {

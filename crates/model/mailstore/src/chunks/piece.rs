@@ -55,7 +55,7 @@ pub struct Packer {
     packing: Option<Packing>,
     /// The start of the next chunk, while it is a single piece, which may be the last.
     short: Option<Piece>,
-    /// The same, once it has several.
+    /// The bytes of the unfinished chunk, once it has several pieces.
     buffer: Vec<u8>,
 }
 

@@ -25,7 +25,7 @@ pub struct SetPatch<T> {
     pub replaces: bool,
     /// The members that the set has afterwards.
     pub added: BTreeSet<T>,
-    /// The members that it lacks afterwards.
+    /// The members that the set lacks afterwards.
     pub removed: BTreeSet<T>,
 }
 
@@ -45,9 +45,9 @@ impl<T: Ord> SetPatch<T> {
 /// A change of an Email.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Patch {
-    /// Of its mailboxes.
+    /// The change of the Email's mailboxes.
     pub mailboxes: SetPatch<MailboxId>,
-    /// Of its keywords, which are in lower case.
+    /// The change of the Email's keywords, which are in lower case.
     pub keywords: SetPatch<String>,
 }
 
@@ -56,7 +56,7 @@ pub struct Patch {
 pub struct NewEmail {
     /// The message, which has been uploaded.
     pub message: NewMessage,
-    /// Its mailboxes.
+    /// The Email's mailboxes.
     pub mailboxes: BTreeSet<MailboxId>,
 }
 
@@ -132,7 +132,7 @@ impl Edits {
         self.update.keys().chain(&self.destroy).copied()
     }
 
-    /// Returns whether they ask for more messages than before, unlike a move.
+    /// Returns whether the edits ask for more messages than before, unlike a move.
     #[must_use]
     pub fn add_messages(&self) -> bool {
         let copies =
@@ -182,9 +182,9 @@ pub struct EditCommand {
 /// Another user who edits. They find only the copies in their scope, and each step needs the rights that it needs in IMAP.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Reader {
-    /// Their account.
+    /// The reader's account.
     pub account: AccountId,
-    /// Their rights when the leader proposed the edits.
+    /// The reader's rights when the leader proposed the edits.
     pub scope: Scope,
 }
 
@@ -228,7 +228,7 @@ pub struct Edited {
     pub refusals: BTreeMap<(Operation, EmailId), Rejection>,
     /// By how much the others have raised the account's modification sequence.
     pub modseq_steps: u64,
-    /// What they have done to messages, in order.
+    /// What the edits have done to messages, in order.
     pub relocations: Vec<Relocation>,
 }
 

@@ -17,18 +17,18 @@ pub const LOG_CHANGES_MAX: u64 = 100_000;
 /// What is derived from the content of an Email, once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Stamp {
-    /// Its thread.
+    /// The Email's thread.
     pub thread: ThreadId,
-    /// Whether it has a part to offer for download.
+    /// Whether the Email has a part to offer for download.
     pub has_attachment: bool,
 }
 
 /// An Email as of the last change in the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct IndexedEmail {
-    /// Its ID.
+    /// The Email's ID.
     pub id: EmailId,
-    /// Its stamp.
+    /// The Email's stamp.
     pub stamp: Stamp,
     /// A hash of its mailboxes and keywords.
     pub digest: u64,
@@ -37,7 +37,7 @@ pub struct IndexedEmail {
 /// A mailbox as of the last change in the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct IndexedMailbox {
-    /// Its ID.
+    /// The mailbox's ID.
     pub id: MailboxId,
     /// A hash of its properties, without the counts.
     pub digest: u64,
@@ -48,13 +48,13 @@ pub struct IndexedMailbox {
 /// What has happened to an object.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ChangeKind {
-    /// It has appeared.
+    /// The object has appeared.
     Created,
     /// A property has changed.
     Updated,
     /// Only the counts of a mailbox have.
     Counted,
-    /// It has disappeared.
+    /// The object has disappeared.
     Destroyed,
 }
 
@@ -70,7 +70,7 @@ pub struct Change {
 }
 
 impl Change {
-    /// The length of its encoding.
+    /// The length of the change's encoding.
     pub const BYTES: usize = 13;
     const KINDS: [ChangeKind; 4] =
         [ChangeKind::Created, ChangeKind::Updated, ChangeKind::Counted, ChangeKind::Destroyed];
@@ -117,7 +117,7 @@ pub struct IndexHeader {
 /// Changes an index, and appends to its log.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct IndexUpdate {
-    /// The version that it is based on. Any other rejects it with [`DecisionConflict`](crate::Rejection::DecisionConflict).
+    /// The version that the update is based on. Any other rejects it with [`DecisionConflict`](crate::Rejection::DecisionConflict).
     pub version: State,
     /// The key of a new index.
     pub upload_key: Option<[u8; 32]>,
@@ -127,6 +127,6 @@ pub struct IndexUpdate {
     pub removed: Vec<EmailId>,
     /// All mailboxes, if no further difference is left. There is always INBOX.
     pub mailboxes: Vec<IndexedMailbox>,
-    /// The changes that it makes.
+    /// The changes that the update makes.
     pub changes: Vec<Change>,
 }

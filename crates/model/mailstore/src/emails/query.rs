@@ -10,21 +10,21 @@ use crate::search::SearchKey;
 pub enum Filter {
     /// Every operand holds.
     All(Vec<Filter>),
-    /// One of them does.
+    /// At least one operand holds.
     Any(Vec<Filter>),
     /// None of them does.
     None(Vec<Filter>),
-    /// It is in this mailbox.
+    /// The Email is in this mailbox.
     InMailbox(MailboxId),
-    /// It is in a mailbox other than these.
+    /// The Email is in a mailbox other than these.
     InOtherMailbox(Vec<MailboxId>),
-    /// It was received before this second since 1970.
+    /// The Email was received before this second since 1970.
     ReceivedBefore(i64),
-    /// It has fewer bytes.
+    /// The Email has fewer bytes.
     SmallerThan(u64),
-    /// It has a keyword, or its thread has.
+    /// The Email has a keyword, or its thread has.
     Keyword(KeywordTest),
-    /// It has an attachment.
+    /// The Email has an attachment.
     HasAttachment,
     /// SEARCH finds it.
     Found(SearchKey),
@@ -46,7 +46,7 @@ pub enum KeywordScope {
     Email,
     /// Any of its thread.
     SomeInThread,
-    /// All of its thread.
+    /// All Emails of the Email's thread.
     AllInThread,
 }
 
@@ -61,7 +61,7 @@ pub enum SortProperty {
     Sent,
     /// The name of the first author, or else the address.
     From,
-    /// The same of the first recipient.
+    /// The name of the first recipient, or else the address.
     To,
     /// The base subject.
     Subject,
@@ -81,9 +81,9 @@ pub struct Comparator {
 /// Defines a list of Emails. Ties are in the order of arrival, newest first, and then in that of the IDs.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct EmailQuery {
-    /// Which Emails it has.
+    /// Which Emails the list has.
     pub filter: Filter,
-    /// Their order.
+    /// The Emails' order.
     pub sort: Vec<Comparator>,
     /// Whether only the first of each thread stays.
     pub collapses_threads: bool,
@@ -129,7 +129,7 @@ pub struct QueryChanges {
     pub total: u64,
     /// The Emails that may have left it, or may have another place in it.
     pub removed: Vec<EmailId>,
-    /// Those to insert, with their indexes in ascending order.
+    /// The Emails to insert, with their indexes in ascending order.
     pub added: Vec<(u64, EmailId)>,
 }
 
@@ -171,7 +171,7 @@ impl EmailQuery {
 }
 
 impl EmailQuery {
-    /// Returns whether its filter or its order depends on the content of messages.
+    /// Returns whether the query's filter or its order depends on the content of messages.
     #[must_use]
     pub fn reads_messages(&self) -> bool {
         let is_in_rows = |comparator: &Comparator| {

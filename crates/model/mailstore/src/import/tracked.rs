@@ -60,7 +60,7 @@ pub struct ImportOrigin {
     pub source: SourceId,
     /// The name under which the mailbox was imported. It may have been renamed here since.
     pub mailbox: MailboxName,
-    /// Its UIDVALIDITY at the source.
+    /// The mailbox's UIDVALIDITY at the source.
     pub uid_validity: UidValidity,
 }
 
@@ -136,7 +136,7 @@ pub struct TrackedImport<M = ImportedMessage> {
     pub origin: ImportOrigin,
     /// The step.
     pub step: ImportStep<M>,
-    /// Whether it may change and remove messages of an account that is in use, and remove them without undelete. Otherwise
+    /// Whether the step may change and remove messages of an account that is in use, and remove them without undelete. Otherwise
     /// such a step is rejected with [`Rejection::AccountState`](crate::Rejection::AccountState).
     pub force: bool,
     /// How removed messages are retained. Set by the leader; `None` if undelete is off.
@@ -254,7 +254,7 @@ pub struct OriginRecord {
     pub mailbox: MailboxId,
     /// The origin.
     pub origin: ImportOrigin,
-    /// Its messages, including those that the user has since deleted or moved.
+    /// The origin's messages, including those that the user has since deleted or moved.
     pub uids: UidMap,
 }
 

@@ -62,7 +62,7 @@ impl std::fmt::Debug for SecretChange {
 pub struct AccountAdd {
     /// The login address.
     pub address: Address,
-    /// Its password.
+    /// The account's password.
     pub secret: SecretChange,
     /// The quota limits; `None` uses the defaults of the domain and the site.
     pub limits: Option<QuotaLimits>,
@@ -77,7 +77,7 @@ pub struct AccountAdd {
 pub struct SessionInfo {
     /// The session.
     pub session: SessionId,
-    /// Its account.
+    /// The session's account.
     pub account: AccountId,
     /// The account's address when the session was registered.
     pub address: Address,
@@ -111,7 +111,7 @@ pub enum LeaderStatus {
 pub struct GroupStatus {
     /// The group.
     pub group: GroupId,
-    /// Its leader.
+    /// The group's leader.
     pub leader: LeaderStatus,
     /// Raft term.
     pub term: u64,
@@ -134,7 +134,7 @@ pub struct NodeStatus {
     pub version: String,
     /// When the node started.
     pub started: Timestamp,
-    /// Its groups.
+    /// The node's groups.
     pub groups: Vec<GroupStatus>,
     /// Disk space used by stored messages, in bytes.
     pub blob_bytes: u64,

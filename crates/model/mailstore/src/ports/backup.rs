@@ -54,7 +54,7 @@ pub struct BackupProgress {
 pub struct BackupList {
     /// The cluster that was queried.
     pub cluster: ClusterId,
-    /// Its backups, by group.
+    /// The destination's backups, by group.
     pub groups: Vec<GroupBackups>,
     /// Other clusters with backups at the destination, such as a lost one.
     pub others: Vec<ClusterBackups>,
@@ -65,7 +65,7 @@ pub struct BackupList {
 pub struct ClusterBackups {
     /// The cluster.
     pub cluster: ClusterId,
-    /// The time of its latest backup.
+    /// The time of the cluster's latest backup.
     pub saved: Timestamp,
 }
 
@@ -89,7 +89,7 @@ pub struct GroupBackups {
 /// The accounts in the newest state of a group.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SavedAccounts {
-    /// Their login addresses.
+    /// The accounts' login addresses.
     pub addresses: Vec<Address>,
     /// The time of the last backed-up change; `None` if the backup has no state of the group.
     pub as_of: Option<Timestamp>,
@@ -111,11 +111,11 @@ pub struct BackupQuery {
 /// An account as it appears in a backup.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BackedUpAccount {
-    /// Its login address at that time.
+    /// The account's login address at that time.
     pub address: Address,
     /// The time of the last backed-up change that is included.
     pub as_of: Timestamp,
-    /// Its mailboxes, or only the requested one, by name.
+    /// The account's mailboxes, or only the requested one, by name.
     pub mailboxes: Vec<BackedUpMailbox>,
     /// The newest messages of the requested mailbox, ascending by UID.
     pub messages: Vec<BackedUpMessage>,
@@ -130,14 +130,14 @@ pub struct BackedUpMailbox {
     pub name: MailboxName,
     /// The number of messages.
     pub messages: u64,
-    /// Their total size, in bytes.
+    /// The messages' total size, in bytes.
     pub bytes: u64,
 }
 
 /// A message as it appears in a backup.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BackedUpMessage {
-    /// Its UID at that time.
+    /// The message's UID at that time.
     pub uid: Uid,
     /// INTERNALDATE.
     pub internal_date: InternalDate,
@@ -145,7 +145,7 @@ pub struct BackedUpMessage {
     pub size: u32,
     /// The sender, from the message header.
     pub sender: String,
-    /// Its subject.
+    /// The message's subject.
     pub subject: String,
 }
 
@@ -163,7 +163,7 @@ pub enum BackupFault {
     },
     /// An account cannot be restored completely.
     Account {
-        /// Its login address at that time.
+        /// The account's login address at that time.
         address: Address,
         /// How many messages are known to be lost; `None` for all. Zero if the log has a gap whose content is unknown.
         messages: Option<u64>,
@@ -204,7 +204,7 @@ pub enum RestoreDestination {
 pub struct RestoreRequest {
     /// The cluster whose backups are read; `None` for this one.
     pub from: Option<ClusterId>,
-    /// That cluster's number of groups, for a backup that does not record it.
+    /// The saved cluster's number of groups, for a backup that does not record it.
     pub groups: Option<u32>,
     /// The accounts to restore.
     pub accounts: RestoreSelection,
@@ -259,7 +259,7 @@ pub struct RestoreProgress {
 pub enum RestoreStage {
     /// The accounts are created.
     Accounts,
-    /// Their mail is stored.
+    /// The accounts' mail is stored.
     Mail,
 }
 
@@ -287,7 +287,7 @@ pub struct RestoreShare {
     pub stage: RestoreStage,
     /// The group in the backup.
     pub group: GroupId,
-    /// The time of its state. A node that finds an older one reads another copy of the backup.
+    /// The time of the group's state. A node that finds an older one reads another copy of the backup.
     pub as_of: Timestamp,
     /// The slots of the accounts.
     pub slots: SlotSet,
@@ -313,7 +313,7 @@ pub struct RestoreInventory {
     pub has_accounts: bool,
     /// The number of accounts that lack mail here.
     pub missing_accounts: u64,
-    /// The number of their messages.
+    /// The number of the accounts' messages.
     pub messages: u64,
     /// The domains that have settings, or an account that is not removed. Of the others, the backup does not tell whether they exist.
     pub domains: BTreeSet<DomainName>,
@@ -404,9 +404,6 @@ port! {
         async fn backup_catch_up(&self, is_dry_run: bool) -> Result<BoxStream<Result<RestoreProgress, StoreError>>, StoreError>;
 
         /// Stops waiting for the accounts of an unfinished catch-up or restore.
-        ///
-        /// # Errors
-        /// If group 0 is unavailable.
         async fn backup_give_up(&self) -> Result<(), StoreError>;
 
         /// Makes this cluster the writer of its backup, in place of any copy of it.

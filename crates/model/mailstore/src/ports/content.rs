@@ -46,16 +46,10 @@ pub trait BlobUpload: Send {
 
     /// Finishes the upload and returns the blob once it is durable on a quorum. Dropping an unfinished upload leaves
     /// nothing behind.
-    ///
-    /// # Errors
-    /// If the content cannot be stored.
     async fn finish(self: Box<Self>) -> Result<StoredBlob, StoreError>;
 }
 
 /// Appends bytes to an upload, split into chunks of the maximum size.
-///
-/// # Errors
-/// If the content cannot be stored.
 pub async fn push_content(upload: &mut dyn BlobUpload, mut bytes: Bytes) -> Result<(), StoreError> {
     while !bytes.is_empty() {
         let chunk = bytes.split_to(bytes.len().min(UPLOAD_CHUNK_BYTES_MAX));
@@ -65,9 +59,6 @@ pub async fn push_content(upload: &mut dyn BlobUpload, mut bytes: Bytes) -> Resu
 }
 
 /// Appends the remaining bytes, which may be all of them, and finishes the upload.
-///
-/// # Errors
-/// If the content cannot be stored.
 pub async fn store_content(mut upload: Box<dyn BlobUpload>, bytes: Bytes) -> Result<StoredBlob, StoreError> {
     push_content(&mut *upload, bytes).await?;
     upload.finish().await

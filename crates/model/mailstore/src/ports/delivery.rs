@@ -20,7 +20,7 @@ use crate::support::SendingVerdict;
 pub struct Recipient {
     /// The address as given in RCPT TO, in lower case except for its detail.
     pub address: EnvelopeAddress,
-    /// The account that it resolves to.
+    /// The account that the recipient resolves to.
     pub account: AccountId,
     /// The subaddress detail as it was sent, if any (RFC 5233).
     pub detail: Option<String>,
@@ -119,9 +119,6 @@ pub trait Delivery: Send + Sync {
 #[async_trait]
 pub trait MtaDirectory: Send + Sync {
     /// Returns whether mail for a domain is delivered here: it is [hosted](crate::domain::Hosting), or the settings name a backend for it.
-    ///
-    /// # Errors
-    /// If that is unknown at present.
     async fn hosts_domain(&self, name: &DomainName) -> Result<bool, RecipientRefusal>;
 
     /// Returns the logins that may send as an address: that of the account which receives its mail, other than by a
@@ -133,9 +130,6 @@ pub trait MtaDirectory: Send + Sync {
 
     /// Decides whether a user who has logged in to the MTA from `client` may go on sending, and charges the recipients to their budget.
     /// A dry run only checks that they fit.
-    ///
-    /// # Errors
-    /// If that is unknown at present.
     async fn admit_sender(
         &self,
         login: &Address,
@@ -167,7 +161,7 @@ pub trait DeliveryUpload: Send {
 
 /// A message for accounts that a backend serves.
 pub struct BackendMail<'a> {
-    /// Its envelope.
+    /// The message's envelope.
     pub envelope: &'a DeliveryEnvelope,
     /// The recipients.
     pub recipients: Vec<&'a EnvelopeAddress>,
@@ -198,6 +192,6 @@ pub trait BackendDelivery: Send + Sync {
 /// What an account that accepts a message will do with it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Acceptance {
-    /// Whether it passes the message on, as a team address or by a forward.
+    /// Whether the account passes the message on, as a team address or by a forward.
     pub passes_on: bool,
 }

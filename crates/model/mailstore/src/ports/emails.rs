@@ -27,15 +27,9 @@ port! {
     /// not exist if that is empty.
     pub trait Emails: Send + Sync {
         /// Returns the states, and the selected objects.
-        ///
-        /// # Errors
-        /// If the storage is unavailable.
         async fn snapshot(&self, caller: &Caller, selection: &Selection) -> Result<Snapshot, StoreError>;
 
         /// Returns the first changes since a state, of at most `objects_max` objects. `None` if the log does not have that state.
-        ///
-        /// # Errors
-        /// If the storage is unavailable.
         async fn object_changes(
             &self,
             caller: &Caller,
@@ -74,9 +68,6 @@ port! {
         ) -> Result<Reply, StoreError>;
 
         /// As [`submit_guarded`](Self::submit_guarded) with only a modification sequence.
-        ///
-        /// # Errors
-        /// As that.
         async fn submit_if(
             &self,
             caller: &Caller,
@@ -97,9 +88,6 @@ port! {
         ) -> Result<Result<Edited, SendRefusal>, StoreError>;
 
         /// Returns records of submissions.
-        ///
-        /// # Errors
-        /// If the storage is unavailable.
         async fn submissions(&self, caller: &Caller, selection: &SubmissionSelection) -> Result<SubmissionList, StoreError>;
 
         /// Cancels or destroys a submission.
@@ -109,9 +97,6 @@ port! {
         async fn change_submission(&self, caller: &Caller, request: RequestId, change: &SubmissionChange) -> Result<Reply, StoreError>;
 
         /// Returns the account's addresses, vacation reply and key.
-        ///
-        /// # Errors
-        /// If the storage is unavailable.
         async fn profile(&self, caller: &Caller) -> Result<Profile, StoreError>;
 
         /// Returns up to 1 MiB from an offset of the content that [`Mail::upload`](super::Mail::upload) has stored. Without a message, that is
@@ -129,9 +114,6 @@ port! {
         async fn set_vacation(&self, caller: &Caller, request: RequestId, swap: &VacationSwap) -> Result<(), StoreError>;
 
         /// Returns whether the sender map lets the user send as an address.
-        ///
-        /// # Errors
-        /// If that cannot be looked up.
         async fn may_send_as(&self, caller: &Caller, address: String) -> Result<bool, StoreError>;
 
         /// Queues a message for the smarthost, once for each request ID, or returns why the user may not send it. Only proxies that

@@ -38,7 +38,7 @@ pub struct ExportedMessage {
     pub message: MessageWithContent,
     /// The size, in bytes.
     pub size: u32,
-    /// Whether it was imported from another server or from files. In a restored account, true only once an import has
+    /// Whether the message was imported from another server or from files. In a restored account, true only once an import has
     /// recognised it.
     pub is_imported: bool,
     /// EMAILID.
@@ -69,13 +69,13 @@ pub enum ExportItem {
 /// A message that an account has yet to pass on.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ExportedQueueEntry {
-    /// Its number in the account.
+    /// The message's number in the account.
     pub number: OutgoingNumber,
     /// `MAIL FROM` without brackets; empty for the null sender.
     pub sender: String,
     /// The remaining recipients, or the mailbox of another account into which a script has filed it.
     pub recipients: Vec<String>,
-    /// When it was queued. That is not recorded for a message that a script has filed.
+    /// When the message was queued. That is not recorded for a message that a script has filed.
     pub created: Option<Timestamp>,
     /// The time for which its sender has scheduled it.
     pub scheduled: Option<Timestamp>,

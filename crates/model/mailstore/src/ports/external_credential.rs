@@ -27,19 +27,19 @@ pub enum AccessTokenFault {
     Key,
     /// The signature is invalid.
     Signature,
-    /// It is from another issuer.
+    /// The token is from another issuer.
     Issuer,
-    /// Its audience is another service.
+    /// The token's audience is another service.
     Audience,
-    /// It has expired.
+    /// The token has expired.
     Expired,
-    /// It is not valid yet.
+    /// The token is not valid yet.
     NotYetValid,
-    /// It lacks the required scope.
+    /// The token lacks the required scope.
     Scope,
     /// The issuer reports it as inactive.
     Inactive,
-    /// It names no user, or a different user than the client claims.
+    /// The token names no user, or a different user than the client claims.
     User,
     /// A newer storage node gave a reason that this version does not know.
     Unspecified,

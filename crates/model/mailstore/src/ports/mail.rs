@@ -52,22 +52,13 @@ port! {
         ) -> Result<Reply, StoreError>;
 
         /// Returns all mailboxes and subscriptions, and which other accounts share mailboxes with this one.
-        ///
-        /// # Errors
-        /// If the storage is unavailable.
         async fn mailbox_tree(&self, caller: &Caller) -> Result<Arc<MailboxTree>, StoreError>;
 
         /// Returns the quota limits and usage.
-        ///
-        /// # Errors
-        /// If the storage is unavailable.
         async fn quota(&self, caller: &Caller) -> Result<Quota, StoreError>;
 
         /// Returns the data for SELECT at a cost independent of mailbox size. Returns `None` if that would require scanning
         /// many messages or the mailbox does not exist; the caller then falls back to [`changes`](Self::changes).
-        ///
-        /// # Errors
-        /// If the storage is unavailable.
         async fn mailbox_summary(
             &self,
             caller: &Caller,
@@ -89,9 +80,6 @@ port! {
 
         /// Returns the state of a transfer from a mailbox to another account; `None` if it is unknown or no longer
         /// retained.
-        ///
-        /// # Errors
-        /// If the caller may not read the mailbox, or the storage is unavailable.
         async fn transferred(
             &self,
             caller: &Caller,
@@ -159,9 +147,6 @@ port! {
         /// Resolves a URLAUTH URL to its message, in any account. Returns `None`, with no reason and after about the same
         /// amount of work, if the token does not match, the caller is not authorised, the URL has expired or the message
         /// does not exist.
-        ///
-        /// # Errors
-        /// If the storage is unavailable.
         async fn resolve_urlauth(
             &self,
             caller: &Caller,
@@ -227,9 +212,6 @@ port! {
         /// Subscribes to change hints for one mailbox, or for all mailboxes of the account and its tree. In the second case
         /// a tree event requires a full resync, because it also signals that hints overflowed. The stream ends when the
         /// connection to storage is lost; the caller then resubscribes and polls for changes.
-        ///
-        /// # Errors
-        /// If the storage is unavailable.
         async fn watch(&self, caller: &Caller, mailbox: Option<MailboxId>) -> Result<BoxStream<Event>, StoreError>;
     }
 }

@@ -74,15 +74,9 @@ port! {
     /// Login at one node; only proxies call it.
     pub trait NodeLogin: Send + Sync {
         /// Returns the record of an address.
-        ///
-        /// # Errors
-        /// If the node is unavailable.
         async fn address_record(&self, address: &Address) -> Result<Option<AddressRecord>, StoreError>;
 
         /// Starts an exchange for the account, or for a user that does not exist.
-        ///
-        /// # Errors
-        /// If the node is unavailable.
         async fn begin_login_at(
             &self,
             account: Option<AccountId>,
@@ -107,9 +101,6 @@ port! {
         async fn notices(&self, caller: &Caller) -> Result<BoxStream<SessionNotice>, StoreError>;
 
         /// Ends the session.
-        ///
-        /// # Errors
-        /// If the node is unavailable.
         async fn end_session(&self, caller: &Caller) -> Result<(), StoreError>;
     }
 }
@@ -128,9 +119,6 @@ port! {
 
         /// Turns an alias that several users of an identity source share into a team address, and returns the account that has the
         /// address then. Returns `None` for any other alias, and while the source is unreachable.
-        ///
-        /// # Errors
-        /// If a group is unavailable.
         async fn shared_alias(&self, alias: &Address) -> Result<Option<AccountId>, StoreError>;
 
         /// Checks whether the account currently accepts a message of this size.
@@ -205,9 +193,6 @@ port! {
         ) -> Result<Reply, StoreError>;
 
         /// Returns the import status of an account or mailbox; see [`Import`](super::Import).
-        ///
-        /// # Errors
-        /// As documented there.
         async fn status_of_imports(
             &self,
             account: AccountId,
@@ -215,9 +200,6 @@ port! {
         ) -> Result<ImportStatus, StoreError>;
 
         /// Exports messages of an account; see [`Export`](super::Export).
-        ///
-        /// # Errors
-        /// As documented there.
         async fn exported_messages(
             &self,
             account: AccountId,
@@ -225,15 +207,9 @@ port! {
         ) -> Result<Vec<ExportedMessage>, StoreError>;
 
         /// See [`Export::export_items`](super::Export::export_items).
-        ///
-        /// # Errors
-        /// As documented there.
         async fn exported_items(&self, account: AccountId) -> Result<Vec<ExportItem>, StoreError>;
 
         /// See [`Export::export_queued`](super::Export::export_queued).
-        ///
-        /// # Errors
-        /// As documented there.
         async fn exported_queued(&self, account: AccountId, number: OutgoingNumber, offset: u32) -> Result<Bytes, StoreError>;
 
         /// Derives credentials from a password, using the node's hash parameters.
@@ -273,9 +249,6 @@ port! {
         ) -> Result<Restored, StoreError>;
 
         /// Returns the state of a transfer from the account to another; `None` if it is unknown or no longer retained.
-        ///
-        /// # Errors
-        /// If the node is unavailable.
         async fn transfer_state(
             &self,
             account: AccountId,
@@ -297,34 +270,19 @@ port! {
 
         /// Lists the sessions of one or all accounts in this node's registry. A session stays registered on the node that
         /// led the group at login, even after a leader change.
-        ///
-        /// # Errors
-        /// If the node is unavailable.
         async fn sessions(&self, account: Option<AccountId>) -> Result<Vec<SessionInfo>, StoreError>;
 
         /// Ends one or all sessions of an account in this node's registry. Returns the number ended.
-        ///
-        /// # Errors
-        /// If the node is unavailable.
         async fn kick(&self, account: AccountId, session: Option<SessionId>) -> Result<u64, StoreError>;
 
         /// Lists the accounts of a group that this node has full-text indexed because they were searched. A node that gains
         /// a replica of the group indexes them too.
-        ///
-        /// # Errors
-        /// If the node is unavailable.
         async fn searched_accounts(&self, group: GroupId) -> Result<Vec<AccountId>, StoreError>;
 
         /// Returns the state of this node's full-text indexes, for one group or all that have a replica here.
-        ///
-        /// # Errors
-        /// If the node is unavailable.
         async fn text_index_status(&self, group: Option<GroupId>) -> Result<Vec<TextIndexStatus>, StoreError>;
 
         /// Discards a group's full-text index and starts rebuilding it. Returns whether there is an index to rebuild.
-        ///
-        /// # Errors
-        /// If the node is unavailable.
         async fn rebuild_text_index(&self, group: GroupId) -> Result<bool, StoreError>;
 
         /// Runs a task in those of the groups that this node leads, and reports progress every second.
@@ -338,9 +296,6 @@ port! {
         ) -> Result<BoxStream<Result<OffloadProgress, StoreError>>, StoreError>;
 
         /// Returns whether this node could serve offloaded mail. It makes requests to the bucket only if it `reads_claim`.
-        ///
-        /// # Errors
-        /// If the node does not respond.
         async fn bucket_access(&self, reads_claim: bool) -> Result<BucketAccess, StoreError>;
 
         /// Requests a backup of accounts in a group that this node leads, and returns its progress. The caller polls until
@@ -357,9 +312,6 @@ port! {
         async fn restore_share(&self, share: RestoreShare) -> Result<BoxStream<Result<ShareStep, StoreError>>, StoreError>;
 
         /// Returns the node's state.
-        ///
-        /// # Errors
-        /// If the node is unavailable.
         async fn node_status(&self) -> Result<NodeStatus, StoreError>;
     }
 }

@@ -12,13 +12,13 @@ pub enum OffloadTask {
     Run,
     /// Reads all packs, repairs damaged ones from the backup, and counts the objects without a row.
     Verify,
-    /// Likewise, and deletes those objects.
+    /// As [`Verify`](Self::Verify), and deletes the objects without a row.
     DeleteOrphans,
     /// Stops offloading, and brings all bodies back to the nodes.
     Recall,
     /// Lets offloading continue after a recall.
     Resume,
-    /// Likewise, and first declares the bucket this cluster's, whatever it holds.
+    /// As [`Resume`](Self::Resume), but first declares the bucket this cluster's, whatever it holds.
     TakeOver,
 }
 
@@ -39,7 +39,7 @@ pub struct OffloadProgress {
     pub deleted: u64,
     /// Packs that were read and checked.
     pub verified: u64,
-    /// Those among them that were damaged, and have been replaced.
+    /// The verified packs that were damaged, and have been replaced.
     pub repaired: u64,
     /// Objects without a row.
     pub orphans: u64,
@@ -78,13 +78,13 @@ impl OffloadProgress {
 /// Whether a storage node could serve offloaded mail, or take it back.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct BucketAccess {
-    /// Whether it has a bucket in its settings.
+    /// Whether the node has a bucket in its settings.
     pub is_configured: bool,
-    /// Why it does not find the cluster's claim there, if it was asked to look.
+    /// Why the node does not find the cluster's claim there, if it was asked to look.
     pub problem: Option<String>,
     /// The epoch of the newest topology that it knows.
     pub epoch: u64,
-    /// Whether its free disk space is well above the reserve.
+    /// Whether the node's free disk space is well above the reserve.
     pub has_room: bool,
     /// Why offloading frees no more of its disk, while it lacks room.
     pub stalled_by: Option<String>,

@@ -65,15 +65,9 @@ port! {
             -> Result<BoxStream<Result<QueuedMail, StoreError>>, StoreError>;
 
         /// Retries queued mail immediately, unless an attempt is in progress. Mail that is no longer queued is skipped.
-        ///
-        /// # Errors
-        /// A storage error.
         async fn queue_retry(&self, account: &AccountSelector, number: OutgoingNumber) -> Result<(), StoreError>;
 
         /// Removes mail from the queue, which counts as a permanent failure. Mail that is no longer queued is skipped.
-        ///
-        /// # Errors
-        /// A storage error.
         async fn queue_remove(&self, account: &AccountSelector, number: OutgoingNumber, removal: QueueRemoval)
             -> Result<(), StoreError>;
     }
@@ -95,9 +89,6 @@ port! {
     /// storage nodes.
     pub trait NodeScriptAdmin: Send + Sync {
         /// Returns the scripts of an account.
-        ///
-        /// # Errors
-        /// If the node is unavailable.
         async fn scripts_of(&self, account: AccountId) -> Result<ScriptList, StoreError>;
 
         /// Returns the content of a script.
@@ -107,9 +98,6 @@ port! {
         async fn script_of(&self, account: AccountId, name: &ScriptName) -> Result<Bytes, StoreError>;
 
         /// Validates a user script and returns its diagnostics.
-        ///
-        /// # Errors
-        /// If the node cannot validate it.
         async fn script_diagnostics(&self, content: Bytes) -> Result<Vec<ScriptDiagnostic>, StoreError>;
 
         /// Lists queued outgoing mail.
@@ -123,9 +111,6 @@ port! {
         ) -> Result<BoxStream<Result<QueuedMail, StoreError>>, StoreError>;
 
         /// Removes mail from the queue, which counts as a permanent failure. Idempotent.
-        ///
-        /// # Errors
-        /// When the node cannot commit it.
         async fn remove_mail(
             &self,
             account: AccountId,
@@ -134,9 +119,6 @@ port! {
         ) -> Result<(), StoreError>;
 
         /// Returns whether a mailbox of `owner` exists and scripts of `user` may file messages into it.
-        ///
-        /// # Errors
-        /// If the node is unavailable.
         async fn may_file_into(&self, owner: AccountId, user: AccountId, mailbox: &MailboxName) -> Result<bool, StoreError>;
     }
 }

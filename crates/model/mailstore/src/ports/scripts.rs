@@ -14,9 +14,6 @@ port! {
     /// Sieve scripts of one account. Every call is checked against the caller's token, and only the owner may make it.
     pub trait Scripts: Send + Sync {
         /// Returns the scripts, and which one is active.
-        ///
-        /// # Errors
-        /// If the storage is unavailable.
         async fn scripts(&self, caller: &Caller) -> Result<ScriptList, StoreError>;
 
         /// Returns the content of a script exactly as it was uploaded.

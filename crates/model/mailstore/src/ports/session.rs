@@ -66,7 +66,7 @@ pub struct Login {
     pub credentials_version: u64,
     /// The new session.
     pub session: SessionId,
-    /// Its token.
+    /// The session's token.
     pub token: Bytes,
     /// The proxy that the token is for, as the request named it.
     pub proxy: Arc<str>,
@@ -200,9 +200,6 @@ pub enum SessionNotice {
 pub trait Authentication: Send + Sync {
     /// Starts a SASL exchange in the group of the named user's account. An unknown user gets an exchange that fails
     /// like a wrong password.
-    ///
-    /// # Errors
-    /// If the storage is unreachable.
     async fn begin_login(&self, request: LoginRequest) -> Result<Box<dyn SaslExchange>, StoreError>;
 
     /// Returns the notices for a session. The session stays registered while the stream is held.
@@ -215,9 +212,6 @@ pub trait Authentication: Send + Sync {
     async fn logout(&self, caller: &Caller);
 
     /// Returns the account with this login address, if there is one.
-    ///
-    /// # Errors
-    /// If the storage is unreachable.
     async fn account_at(&self, address: &Address) -> Result<Option<AccountId>, StoreError> {
         let _ = address;
         Err(StoreError::unavailable("this storage implementation does not support other accounts"))

@@ -68,9 +68,6 @@ port! {
             -> Result<BoxStream<Result<RemovalStep, StoreError>>, StoreError>;
 
         /// Restores the messages of a removal in each account.
-        ///
-        /// # Errors
-        /// If the accounts cannot be listed.
         async fn mail_undo(&self, scope: &AccountScope, id: String) -> Result<BoxStream<Result<RemovalStep, StoreError>>, StoreError>;
     }
 }
@@ -78,7 +75,7 @@ port! {
 port! {
     pub macro node_support_calls in support;
 
-    /// The same at the leader of an account's group.
+    /// The support tools at the leader of an account's group.
     pub trait NodeSupport: Send + Sync {
         /// Like [`propose`](super::NodeAdmin::propose), on behalf of somebody.
         ///
@@ -164,9 +161,6 @@ port! {
         async fn record_failed_login(&self, account: AccountId, item: HistoryItem) -> Result<(), StoreError>;
 
         /// See [`SourceLogins::source_login`].
-        ///
-        /// # Errors
-        /// If the node or the source is unavailable.
         async fn source_login(&self, account: AccountId, client: IpAddr, login_name: Option<Address>) -> Result<SourceLogin, StoreError>;
     }
 }
@@ -176,9 +170,6 @@ port! {
 pub trait SourceLogins: Send + Sync {
     /// Returns what the identity sources say about the owner of an account, who uses self-service from this address.
     /// `login_name` is the name that the owner has given with their password, unless it was their address.
-    ///
-    /// # Errors
-    /// If the account's group or the source is unavailable.
     async fn source_login(
         &self,
         account: AccountId,

@@ -59,9 +59,9 @@ pub struct AclChange {
 /// A new account that has members and no password.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SharedAccountAdd {
-    /// Its address.
+    /// The account's address.
     pub address: Address,
-    /// The addresses of its members, of whom it needs at least one.
+    /// The addresses of the account's members, of whom it needs at least one.
     pub members: Vec<Address>,
     /// The quota limits; `None` uses the defaults of the domain and the site.
     pub limits: Option<QuotaLimits>,
@@ -82,9 +82,6 @@ port! {
         async fn domain_add(&self, name: &DomainName, settings: DomainSettings) -> Result<(), StoreError>;
 
         /// Lists all domains, ordered by name.
-        ///
-        /// # Errors
-        /// If a group is unavailable.
         async fn domain_list(&self) -> Result<Vec<Domain>, StoreError>;
 
         /// Returns one domain.
@@ -205,27 +202,18 @@ port! {
     /// Domains and mailbox rights at one node, for the groups that it leads.
     pub trait NodeTenants: Send + Sync {
         /// Looks up a domain. Unlike the other calls, this one is open to every role.
-        ///
-        /// # Errors
-        /// If the node is unavailable.
         async fn domain(&self, name: &DomainName) -> Result<DomainLookup, StoreError>;
 
         /// Lists the domains of a group.
         ///
         /// # Errors
-        /// If the node is unavailable, or not every node supports domains.
+        /// If the node is unavailable.
         async fn domains(&self, group: GroupId) -> Result<Vec<Domain>, StoreError>;
 
         /// Returns up to `limit` entries of a domain's index, from the account `first` on.
-        ///
-        /// # Errors
-        /// If the node is unavailable.
         async fn domain_members(&self, name: &DomainName, first: AccountId, limit: u32) -> Result<Vec<Member>, StoreError>;
 
         /// Returns up to `limit` of a domain's links of one kind.
-        ///
-        /// # Errors
-        /// If the node is unavailable.
         async fn domain_links(
             &self,
             name: &DomainName,
@@ -235,34 +223,19 @@ port! {
         ) -> Result<Vec<Link>, StoreError>;
 
         /// Returns up to `limit` entries of a domain's index of addresses that follow `after`.
-        ///
-        /// # Errors
-        /// If the node is unavailable.
         async fn domain_addresses(&self, name: &DomainName, after: &NamedAccount, limit: u32) -> Result<AddressPage, StoreError>;
 
         /// Returns a domain's last survey, if it has one.
-        ///
-        /// # Errors
-        /// If the node is unavailable.
         async fn domain_survey(&self, name: &DomainName) -> Result<Option<Survey>, StoreError>;
 
         /// Lists the ACL entries of an account's mailboxes.
-        ///
-        /// # Errors
-        /// If the node, or the group of a grantee, is unavailable.
         async fn acl_entries(&self, account: AccountId) -> Result<Vec<AclEntry>, StoreError>;
 
         /// Returns the accounts of a group that name a domain without being its members: by an alias, by a grant, or as removed accounts.
         /// It reads the whole group.
-        ///
-        /// # Errors
-        /// If the node is unavailable.
         async fn accounts_naming(&self, group: GroupId, name: &DomainName) -> Result<Vec<AccountId>, StoreError>;
 
         /// Returns what an identity source determines for an account.
-        ///
-        /// # Errors
-        /// If the node or the source is unavailable.
         async fn source_values(&self, account: AccountId) -> Result<SourceValues, StoreError>;
 
         /// Lists the members of an account, ordered by address.
@@ -272,15 +245,9 @@ port! {
         async fn member_entries(&self, account: AccountId) -> Result<Vec<MemberEntry>, StoreError>;
 
         /// Returns when an address record was last written, or `None` if the address is free.
-        ///
-        /// # Errors
-        /// If the node is unavailable.
         async fn address_changed_at(&self, address: &Address) -> Result<Option<Timestamp>, StoreError>;
 
         /// Returns whether an identity source may still give a renamed account's former address to its owner.
-        ///
-        /// # Errors
-        /// If the node or the source is unavailable.
         async fn source_keeps_address(&self, account: AccountId, address: &Address) -> Result<bool, StoreError>;
     }
 }

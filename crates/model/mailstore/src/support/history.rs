@@ -24,7 +24,7 @@ impl Ring {
     /// All rings, in their stored order.
     pub const ALL: [Self; 3] = [Self::Arrivals, Self::Changes, Self::Settings];
 
-    /// Returns how many items it holds.
+    /// Returns how many items the ring holds.
     #[must_use]
     pub fn capacity(self) -> u64 {
         match self {
@@ -101,7 +101,7 @@ impl From<HistoryKind> for HistoryItem {
 }
 
 impl HistoryItem {
-    /// Returns it with a detail.
+    /// Returns the item with a detail.
     #[must_use]
     pub fn with_detail(self, detail: &str) -> Self {
         Self { detail: clipped(detail), ..self }

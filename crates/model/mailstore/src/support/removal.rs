@@ -28,15 +28,15 @@ pub struct RemoveMail {
     pub is_hidden: bool,
     /// The mailbox.
     pub mailbox: MailboxId,
-    /// Its expected UIDVALIDITY.
+    /// The mailbox's expected UIDVALIDITY.
     pub uid_validity: UidValidity,
     /// The messages.
     pub uids: UidSet,
-    /// The messages that they duplicate, which must still be there.
+    /// The messages that the removed messages duplicate, which must still be there.
     pub originals: UidSet,
     /// Whether messages without `\Deleted` are skipped.
     pub is_marked_deleted: bool,
-    /// Whether it may evict older deleted mail after all.
+    /// Whether the removal may evict older deleted mail after all.
     pub may_evict: bool,
     /// Whether an undo sets `\Deleted` again.
     pub remembers_marks: bool,
@@ -53,7 +53,7 @@ pub struct InheritedFlags {
     pub mailbox: MailboxId,
     /// The messages that stay.
     pub uids: UidSet,
-    /// The flags that they lacked.
+    /// The flags that the messages lacked.
     pub flags: NamedFlags,
 }
 
@@ -92,7 +92,7 @@ impl SenderCounts {
 }
 
 impl RemoveMail {
-    /// Returns whether its messages are deleted already, so that it only keeps an undelete from restoring them.
+    /// Returns whether the removal's messages are deleted already, so that it only keeps an undelete from restoring them.
     #[must_use]
     pub fn withholds(&self) -> bool {
         self.mailbox == MailboxId::DELETED
@@ -100,9 +100,6 @@ impl RemoveMail {
 }
 
 /// Checks the name of a removal.
-///
-/// # Errors
-/// What is expected.
 pub fn check_removal_id(id: &str) -> Result<(), &'static str> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
     if (1..=ID_BYTES_MAX).contains(&id.len()) && id.bytes().all(is_allowed) {
@@ -113,10 +110,10 @@ pub fn check_removal_id(id: &str) -> Result<(), &'static str> {
 }
 
 impl RemovalRequest {
-    /// Checks that it is meaningful and narrow enough.
+    /// Checks that the request is meaningful and narrow enough.
     ///
     /// # Errors
-    /// Why it is not.
+    /// Why the request is refused.
     pub fn check(&self, spans_accounts: bool) -> Result<(), &'static str> {
         if self.expected.is_some() {
             check_removal_id(&self.id)?;
@@ -161,7 +158,7 @@ impl RemovalRequest {
 }
 
 impl MailSelection {
-    /// Returns whether it has a condition on a header field.
+    /// Returns whether the selection has a condition on a header field.
     #[must_use]
     pub fn has_header(&self) -> bool {
         self.message_id.is_some()
@@ -176,7 +173,7 @@ impl MailSelection {
         !self.exact_senders.is_empty() || self.skips_drafts_and_sent || self.is_in_trash
     }
 
-    /// Returns whether it selects only Trash, Junk, duplicates or messages with `\Deleted`.
+    /// Returns whether the selection takes only Trash, Junk, duplicates or messages with `\Deleted`.
     #[must_use]
     pub fn is_clutter(&self) -> bool {
         self.is_duplicate
@@ -185,13 +182,13 @@ impl MailSelection {
             || matches!(self.special_use(), Some(SpecialUse::TRASH | SpecialUse::JUNK))
     }
 
-    /// Returns whether it names messages wherever they are, and so also those that their owner has deleted.
+    /// Returns whether the selection names messages wherever they are, and so also those that their owner has deleted.
     #[must_use]
     pub fn covers_deleted(&self) -> bool {
         self.has_header() && self.mailbox.is_none() && !self.is_clutter()
     }
 
-    /// Returns those of an account's mailboxes that it looks into.
+    /// Returns those of an account's mailboxes that the selection looks into.
     #[must_use]
     pub fn covered(&self, mut mailboxes: Vec<Mailbox>) -> Vec<Mailbox> {
         let skipped = self.skipped(&mailboxes);
@@ -207,7 +204,7 @@ impl MailSelection {
         named
     }
 
-    /// Returns those of an account's mailboxes that it leaves out as Drafts or Sent.
+    /// Returns those of an account's mailboxes that the selection leaves out as Drafts or Sent.
     #[must_use]
     pub fn skipped(&self, mailboxes: &[Mailbox]) -> Vec<MailboxId> {
         let is_root = |mailbox: &&Mailbox| {
@@ -222,7 +219,7 @@ impl MailSelection {
         mailboxes.iter().filter(is_skipped).map(|mailbox| mailbox.id).collect()
     }
 
-    /// Returns whether it names a mailbox, or all.
+    /// Returns whether the selection names a mailbox, or all.
     #[must_use]
     pub fn covers(&self, mailbox: &Mailbox) -> bool {
         !mailbox.is_virtual

@@ -48,7 +48,9 @@ pub(super) fn run(work: &mut Workspace<'_>, import: &TrackedImport) -> Result<Re
         ImportStep::Open(_) => work.put(key::origin(id, &rows.origin), encode_origin(origin)),
         ImportStep::Messages { messages, .. } => reply = add(work, &mut rows, origin, messages)?,
         ImportStep::Link { uids, .. } => link(work, &mut rows, uids)?,
-        ImportStep::Unlink { uids, .. } => drop(unlink(work, &mut rows, origin, uids)?),
+        ImportStep::Unlink { uids, .. } => {
+            unlink(work, &mut rows, origin, uids)?;
+        }
         ImportStep::Changes { flags, gone, .. } => {
             reply.imported = change(work, &mut rows, import, flags, gone)?
         }

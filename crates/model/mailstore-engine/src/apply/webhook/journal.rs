@@ -48,7 +48,10 @@ impl Journal {
     ) -> Self {
         let is_silent = work.is_new() || work.is_being_restored() || matches!(command, Command::Import(_));
         Self {
-            kinds: policy.filter(|_| !is_silent).map(|policy| policy.events).unwrap_or_default(),
+            kinds: match policy {
+                Some(policy) if !is_silent => policy.events,
+                _ => EventKinds::default(),
+            },
             is_complete: policy.is_some_and(|policy| policy.has_complete_events),
             has_refusal: false,
             is_delivery: match command {

@@ -25,7 +25,7 @@ pub(crate) fn uidls(mailbox: MailboxId, block: u32) -> Vec<u8> {
     block_key(kind::UIDLS, mailbox, block)
 }
 
-/// The same from block `first` to block `last`, both included.
+/// The keys of the UIDLs from block `first` to block `last`, both included.
 pub(crate) fn uidls_between(mailbox: MailboxId, first: u32, last: u32) -> KeyRange {
     uidls(mailbox, first)..uidls(mailbox, last.saturating_add(1))
 }
