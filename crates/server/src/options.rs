@@ -77,10 +77,6 @@ pub fn faces_clients(settings: &Settings) -> bool {
 }
 
 /// Reads a secret from the file that a setting names.
-///
-/// # Errors
-///
-/// Fails if the file cannot be read.
 pub fn read_secret(option: &str, file: &Path) -> Result<Secret<String>, Failure> {
     let context = format!("settings: `{option}` ({})", file.display());
     let secret = host::text_file::read(file).or_exit(Exit::Config, context)?;

@@ -39,11 +39,11 @@ pub const UNOPTIMISED_WARNING: &str = "this build is not optimised and runs seve
 /// The properties of the running binary.
 #[derive(Clone)]
 pub struct Build {
-    /// Its version, followed by `+` and its commit if that is known.
+    /// The binary's version, followed by `+` and its commit if that is known.
     pub version: &'static str,
     /// The format versions in which it writes logs and snapshots.
     pub formats: Formats,
-    /// Whether it was compiled with optimisation.
+    /// Whether the binary was compiled with optimisation.
     pub is_optimised: bool,
 }
 
@@ -56,7 +56,7 @@ pub struct ServeOptions<'a> {
     pub build: &'a Build,
     /// Loads the settings, at startup and on SIGHUP.
     pub load_settings: &'a dyn Fn() -> Result<Settings, Failure>,
-    /// Checks them as `facteur config check` does, to find out whether a restart would work.
+    /// Checks the settings as `facteur config check` does, to find out whether a restart would work.
     pub check_settings: CheckSettings,
     /// The settings file, by which admin commands find the server.
     pub settings_file: Option<&'a Path>,
@@ -95,10 +95,6 @@ fn restart(program: std::io::Result<PathBuf>, reason: Failure) -> Failure {
 }
 
 /// Builds the server's runtime.
-///
-/// # Errors
-///
-/// Fails if threads cannot be created.
 pub fn runtime(settings: &Settings) -> Result<Runtime, Failure> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     let threads = settings.server.worker_threads;

@@ -28,7 +28,7 @@ pub struct SplitState {
     pub bytes: Option<u64>,
     /// The estimated bytes of the open batch that have been copied, and its size.
     pub batch: Option<(u64, u64)>,
-    /// What its next step waits for.
+    /// What the split's next step waits for.
     pub hold: Option<Hold>,
 }
 
@@ -53,7 +53,9 @@ pub fn observe_node(
         }
         observed.behind.extend(report.behind.iter().map(|group| (*group, node)));
         observed.usage.extend(report.usage.iter().map(|usage| (usage.group, group_usage(usage))));
-        observed.failing_backups.extend(report.has_failing_backups.then_some(node));
+        if report.has_failing_backups {
+            observed.failing_backups.insert(node);
+        }
         observed.stalled_splits.extend(&report.stalled_splits);
     }
     observed.disks.insert(node, disk);
@@ -161,9 +163,14 @@ impl ClusterState {
     /// Returns for how long the layout has been paused, at least.
     #[must_use]
     pub fn pause_time(&self) -> Duration {
-        let reports = self.reports.values().filter_map(|report| report.layout.as_ref());
-        let longest = reports.map(|report| report.paused).max();
-        longest.filter(|_| self.topology.layout.is_paused).unwrap_or_default()
+        if !self.topology.layout.is_paused {
+            return Duration::ZERO;
+        }
+        self.reports
+            .values()
+            .filter_map(|report| Some(report.layout.as_ref()?.paused))
+            .max()
+            .unwrap_or_default()
     }
 
     /// Returns what keeps a planned change from starting, other than the changes before it.

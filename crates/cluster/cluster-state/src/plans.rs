@@ -40,7 +40,7 @@ pub struct ReplicaChange {
     pub reason: &'static str,
     /// Whether the change is in progress.
     pub begun: bool,
-    /// Whether it concerns a standby, and so no quorum.
+    /// Whether the change concerns a standby, and so no quorum.
     pub is_standby: bool,
 }
 

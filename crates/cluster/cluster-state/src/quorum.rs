@@ -29,9 +29,9 @@ pub enum Disruption<'a> {
 /// Which voters count towards a quorum.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Counting {
-    /// Those that respond.
+    /// The voters that respond.
     Reachable,
-    /// Those that have also caught up, and lack no message bodies.
+    /// The voters that respond, have caught up, and lack no message bodies.
     UpToDate,
 }
 
@@ -40,9 +40,6 @@ type Voters = BTreeMap<NodeId, Option<ReplicaId>>;
 
 impl ClusterState {
     /// Fails if a command of an administrator is unsafe in this state. `counting` is `None` if the command is forced.
-    ///
-    /// # Errors
-    /// The reason.
     #[deny(clippy::wildcard_enum_match_arm)]
     pub fn check_command(&self, command: &Command, counting: Option<Counting>) -> Result<(), Refusal> {
         let check = |disruption: Disruption<'_>| {
@@ -138,8 +135,10 @@ impl ClusterState {
         if !is_repeated && voters(to).is_some() && moved.from != to {
             self.check_standbys([GroupId(0), moved.from, to].into_iter())?;
         }
-        let full = self.space().overflowed_by(&self.topology, &moved);
-        full.filter(|_| !is_repeated).map_or(Ok(()), |node| Err(self.no_space(node, to)))
+        match self.space().overflowed_by(&self.topology, &moved) {
+            Some(node) if !is_repeated => Err(self.no_space(node, to)),
+            _ => Ok(()),
+        }
     }
 
     /// Fails if the disruption is unsafe in this state.
@@ -175,10 +174,14 @@ impl ClusterState {
                 let missed = needed.into_iter().find_map(|(voters, counting)| {
                     let obstacles = voters.iter().filter_map(|(node, replica)| {
                         let is_stopped = Some(*node) == stopped;
-                        let reason = self.absence(*id, group, *node, *replica);
-                        let reason = reason.or(is_stopped.then_some("is running and needed"));
-                        let replica = replica.filter(|_| counting == Counting::UpToDate);
-                        let reason = reason.or_else(|| self.backlog(*id, replica?, *node))?;
+                        let reason = match self.absence(*id, group, *node, *replica) {
+                            Some(reason) => reason,
+                            None if is_stopped => "is running and needed",
+                            None if counting == Counting::UpToDate => {
+                                self.backlog(*id, (*replica)?, *node)?
+                            }
+                            None => return None,
+                        };
                         Some(format!("{} {reason}", self.name(*node)))
                     });
                     Some(obstacles.collect::<Vec<_>>())

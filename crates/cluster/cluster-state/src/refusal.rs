@@ -112,7 +112,7 @@ pub enum Refusal {
     TooFewNodes {
         /// The site.
         site: String,
-        /// Its nodes that count.
+        /// The site's nodes that count.
         count: usize,
         /// The voters of a group.
         wanted: usize,

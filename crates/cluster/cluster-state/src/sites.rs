@@ -13,11 +13,11 @@ use crate::state::ClusterState;
 pub enum Standby {
     /// The group has no standby.
     Absent,
-    /// Its standby has never been complete.
+    /// The group's standby has never been complete.
     Filling,
-    /// Its standby does not respond, and no voter that does has heard from it.
+    /// The group's standby does not respond, and no voter that does has heard from it.
     Unknown,
-    /// Its standby is complete up to this point.
+    /// The group's standby is complete up to this point.
     Filled(RecoveryPoint),
 }
 
@@ -31,7 +31,7 @@ impl Standby {
         }
     }
 
-    /// Returns whether it is filled and keeps up.
+    /// Returns whether the standby is filled and keeps up.
     #[must_use]
     pub fn is_current(self) -> bool {
         self.recovery_point().is_some_and(RecoveryPoint::is_current)
@@ -61,9 +61,12 @@ impl ClusterState {
         standbys.retain(|_, node| !self.has_diverged(id, *node));
         let is_silent = standbys.iter().any(|(replica, node)| self.replica(*node, *replica).is_none());
         let point = |replica, node| self.replica(node, replica)?.recovery_point;
-        let reported =
-            group.replicas.iter().filter(|_| is_silent).filter_map(|(replica, node)| point(*replica, *node));
-        match reported.chain(self.topology.quorum_point(group, point)).max() {
+        let reported = if is_silent {
+            group.replicas.iter().filter_map(|(replica, node)| point(*replica, *node)).max()
+        } else {
+            None
+        };
+        match reported.max(self.topology.quorum_point(group, point)) {
             Some(point) => Standby::Filled(point),
             None if standbys.is_empty() => Standby::Absent,
             None if standbys.values().all(|node| self.is_reachable(*node)) => Standby::Filling,
@@ -135,7 +138,11 @@ impl ClusterState {
             format_groups(&switching).map(|groups| {
                 format!("possibly the last changes of {groups}, whose switchover is under way")
             }),
-            self.recovery_point().filter(|_| switching.len() < self.topology.groups.len()).map(recent),
+            if switching.len() < self.topology.groups.len() {
+                self.recovery_point().map(recent)
+            } else {
+                None
+            },
         ];
         Some(parts.into_iter().flatten().collect::<Vec<_>>().join(", and "))
     }

@@ -179,7 +179,8 @@ impl ClusterState {
             let is_standby = group.standbys.contains_key(&replica);
             let point = match report.fitness {
                 Some(fitness) => fitness.own_point,
-                None => report.recovery_point.filter(|_| is_standby),
+                None if is_standby => report.recovery_point,
+                None => None,
             };
             // A standby of an earlier version forgets its recovery point when its promotion begins.
             let is_promoted = report.fitness.is_none()

@@ -15,11 +15,11 @@ pub(crate) type VoterSet = BTreeMap<ReplicaId, NodeId>;
 /// A voter's self-reported state.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Voter {
-    /// It has caught up, and has all message bodies.
+    /// The voter has caught up, and has all message bodies.
     Complete,
-    /// It lacks this many message bodies.
+    /// The voter lacks this many message bodies.
     LacksBodies(u64),
-    /// It is unreachable, starting or behind its leader.
+    /// The voter is unreachable, starting or behind its leader.
     Behind,
 }
 

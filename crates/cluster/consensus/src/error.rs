@@ -56,7 +56,7 @@ pub enum Error {
     /// The entry exceeds the size limit.
     #[error("an entry of {bytes} bytes exceeds the limit of {bytes_max}")]
     EntryTooLarge {
-        /// Its size.
+        /// The entry's size.
         bytes: usize,
         /// The limit.
         bytes_max: usize,
@@ -132,7 +132,7 @@ pub enum Error {
 /// How a replica's history differs from its leader's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Divergence {
-    /// Both have followed different leaders in one term.
+    /// The replica and its leader have followed different leaders in one term.
     #[error("term {term} has had two leaders")]
     TwoLeaders {
         /// The term.

@@ -96,7 +96,7 @@ pub struct Group<M: Machine> {
 /// An entry that was committed and applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Committed<R> {
-    /// Its position in the log.
+    /// The entry's position in the log.
     pub at: LogPosition,
     /// The state machine's reply.
     pub reply: R,
@@ -219,9 +219,6 @@ impl<M: Machine> Group<M> {
 
     /// Runs a query on one subject's rows, as of a boundary between two batches of entries. Call
     /// [`Group::read_barrier`] first for a linearizable read.
-    ///
-    /// # Errors
-    /// [`Error::Tables`].
     pub async fn read<T, F>(&self, subject: Subject, query: F) -> Result<T>
     where
         T: Send + 'static,
@@ -231,9 +228,6 @@ impl<M: Machine> Group<M> {
     }
 
     /// Returns up to `count_max` subjects from `first` to `last` inclusive, ordered by name length and then bytewise.
-    ///
-    /// # Errors
-    /// [`Error::Tables`].
     pub async fn subjects_between(
         &self,
         first: Subject,
@@ -245,9 +239,6 @@ impl<M: Machine> Group<M> {
     }
 
     /// Returns the subjects changed by applied entries after the index `after_index`.
-    ///
-    /// # Errors
-    /// [`Error::Tables`].
     pub async fn subjects_changed(&self, after_index: Option<u64>) -> Result<Vec<Subject>> {
         let tables = self.machine.applier.share_tables();
         Ok(self.machine.blocking.run(move || tables.subjects_changed(after_index)).await??)

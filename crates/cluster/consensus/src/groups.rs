@@ -59,7 +59,7 @@ pub struct GroupsContext {
 /// A replica that stopped unexpectedly.
 #[derive(Debug)]
 pub struct Failure {
-    /// Its group.
+    /// The replica's group.
     pub group: GroupId,
     /// The replica.
     pub replica: ReplicaId,
@@ -196,9 +196,6 @@ impl<M: Machine> Groups<M> {
     /// that a backup has recorded from them could come to name another entry.
     ///
     /// Call [`recover`](Self::recover) first: an entry that the tables or the snapshot already cover has no effect.
-    ///
-    /// # Errors
-    /// Returns the log's errors.
     pub async fn force_single_voter(&self, replica: ReplicaId, term_min: u64) -> Result<bool> {
         force_single_voter(&self.parts.log, self.parts.node, replica, term_min).await
     }
@@ -382,9 +379,6 @@ impl<M: Machine> Groups<M> {
     }
 
     /// Returns whether a shard has failed and has not been rebuilt since.
-    ///
-    /// # Errors
-    /// Fails if the engine is closed.
     pub fn is_lost(&self, shard: ShardId) -> Result<bool> {
         let report = self.parts.engine.report(shard)?;
         Ok(matches!(report.state, ShardState::Lost(_)))

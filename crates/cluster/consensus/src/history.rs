@@ -64,7 +64,7 @@ struct State {
 
 #[derive(Clone, Copy, Default)]
 struct Follower {
-    /// Whether it answered the last call.
+    /// Whether the follower answered the last call.
     has_accepted: bool,
     acknowledged: Option<u64>,
 }

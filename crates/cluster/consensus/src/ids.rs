@@ -9,7 +9,7 @@ pub use mailstore::ids::{NodeId, ReplicaId};
 pub struct LogPosition {
     /// The term of the leader that proposed it.
     pub term: u64,
-    /// Its index, counted from zero.
+    /// The entry's index, counted from zero.
     pub index: u64,
 }
 

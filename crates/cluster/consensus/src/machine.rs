@@ -78,14 +78,11 @@ pub trait Machine: Send + Sync + 'static {
     /// A decoded entry.
     type Entry: Send + 'static;
 
-    /// Whether its entries are still accepted when a nearly full disk rejects others. Meant for the small entries that
+    /// Whether the machine's entries are still accepted when a nearly full disk rejects others. Meant for the small entries that
     /// are needed to add capacity to a cluster.
     const IS_ESSENTIAL: bool = false;
 
     /// Decodes an entry and returns it with the subject that it changes.
-    ///
-    /// # Errors
-    /// Fails if the entry cannot be decoded.
     fn read(&self, entry: &Bytes) -> Result<(Subject, Self::Entry), MachineError>;
 
     /// Returns the expected cost of applying an entry whose rows are in memory.

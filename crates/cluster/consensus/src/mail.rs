@@ -146,9 +146,6 @@ pub fn text_in_key(key: &[u8]) -> Option<Range<usize>> {
 impl Group<MailMachine> {
     /// Returns up to `count_max` accounts of the group after `after`, in ascending order. The result may include
     /// accounts whose data has been deleted.
-    ///
-    /// # Errors
-    /// [`crate::Error::Tables`].
     pub async fn accounts(
         &self,
         after: Option<AccountId>,

@@ -63,7 +63,7 @@ enum Phase {
 /// A scheduled campaign. Contact with the leader cancels it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Campaign {
-    /// When it is due.
+    /// When the campaign is due.
     pub(crate) at: Instant,
     /// The term and the leader to be replaced.
     pub(crate) against: (u64, ReplicaId),

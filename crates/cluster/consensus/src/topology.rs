@@ -40,7 +40,9 @@ impl Machine for TopologyMachine {
     ) -> std::result::Result<Applied<Self::Reply, Self::Event>, MachineError> {
         let mut known = read(rows.get(ROW)?)?;
         let reply = topology::apply(&mut known, command);
-        if let Some(topology) = known.filter(|_| reply.is_ok()) {
+        if let Some(topology) = known
+            && reply.is_ok()
+        {
             rows.put(ROW, codec::encode_topology(&topology));
         }
         Ok(Applied { reply, events: Vec::new() })

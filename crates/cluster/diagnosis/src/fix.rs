@@ -28,9 +28,9 @@ impl Fix {
 #[derive(Clone)]
 pub(crate) struct Process {
     pub(crate) name: String,
-    /// Its pod, if it runs on Kubernetes.
+    /// The process's pod, if it runs on Kubernetes.
     pub(crate) pod: Option<String>,
-    /// The namespace of its pod, if it is known. Each site has its own.
+    /// The namespace of the process's pod, if it is known. Each site has its own.
     pub(crate) namespace: Option<String>,
     pub(crate) settings_file: Option<String>,
     pub(crate) is_storage: bool,

@@ -17,14 +17,14 @@ use crate::wording::span;
 pub struct FirstBackups {
     /// The number of groups.
     pub groups: usize,
-    /// The number of those that have it.
+    /// The number of groups that have their first backup.
     pub complete: usize,
-    /// Those that are known to lack it, ascending.
+    /// The groups that are known to lack their first backup, ascending.
     pub pending: Vec<GroupId>,
 }
 
 impl FirstBackups {
-    /// Describes them as a clause.
+    /// Describes the first backups as a clause.
     #[must_use]
     pub fn describe(&self) -> String {
         let counts = format!("{} of {}", self.complete, counted(self.groups, "group"));
@@ -43,7 +43,7 @@ pub struct Upkeep {
     pub node: NodeId,
     /// The disk space that sweeps and compaction can free.
     pub garbage_bytes: Option<u64>,
-    /// How far its scrub is.
+    /// How far the node's scrub is.
     pub scrub: Option<ScrubReport>,
 }
 

@@ -28,16 +28,16 @@ pub struct Diagnosis {
     pub problems: Vec<Problem>,
     /// What earlier versions keep from being checked, during an upgrade.
     pub unchecked: Vec<String>,
-    /// When it was made.
+    /// When the diagnosis was made.
     pub(crate) now: Timestamp,
 }
 
 /// The outcome of one check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CheckState {
-    /// It found nothing wrong.
+    /// The check found nothing wrong.
     Ok,
-    /// It found a problem.
+    /// The check found a problem.
     Problem,
     /// The cluster does not use what it checks.
     Unused,
@@ -159,7 +159,7 @@ impl Diagnosis {
         }
         // The chart gives each node the address `POD.SERVICE:PORT` or `POD.SERVICE.NAMESPACE.svc:PORT`, unless the operator names another.
         let is_on_kubernetes = self.processes.iter().any(|process| process.pod.is_some());
-        let known = self.state.topology.nodes.get(&node).filter(|_| is_on_kubernetes);
+        let known = if is_on_kubernetes { self.state.topology.nodes.get(&node) } else { None };
         let labels: Vec<&str> = known.iter().flat_map(|node| node.address.split(['.', ':'])).collect();
         let is_pod = |label: &&&str| label.rsplit_once('-').is_some_and(|(set, _)| set.ends_with("storage"));
         Process {
@@ -186,7 +186,7 @@ pub(crate) fn is_running(process: &ProcessReport) -> bool {
 impl From<&ProcessReport> for Process {
     fn from(report: &ProcessReport) -> Self {
         // The proxies of a Deployment share their name in the cluster.
-        let pod_name = report.pod.as_ref().filter(|_| !report.has_role("storage"));
+        let pod_name = if report.has_role("storage") { None } else { report.pod.as_ref() };
         Self {
             name: pod_name.unwrap_or(&report.name).clone(),
             pod: report.pod.clone(),

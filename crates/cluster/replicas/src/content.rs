@@ -159,15 +159,9 @@ pub trait Content: Send + Sync + 'static {
     fn is_cached(&self, blob: BlobId) -> bool;
 
     /// Drops what was in the cache at the previous call, so that deleted mail does not stay there. Blocks.
-    ///
-    /// # Errors
-    /// Disk errors.
     fn age_cache(&self) -> Result<(), StoreError>;
 
     /// Drops the cache from the disk if that is close to its reserve. Blocks.
-    ///
-    /// # Errors
-    /// Disk errors.
     fn trim_cache(&self) -> Result<(), StoreError>;
 
     /// Returns whether a blob is confirmed to be stored here, and not known to be corrupt. `false` does not prove that it
@@ -209,7 +203,7 @@ pub trait Content: Send + Sync + 'static {
     /// Returns the space of the file system that holds the bodies. If that cannot be read, nothing is free.
     fn space(&self) -> Space;
 
-    /// Likewise for another directory.
+    /// As [`space`](Self::space), for another directory.
     fn space_of(&self, directory: &DiskPath) -> Space;
 
     /// Returns the bytes that live records take. Its time grows with the number of segments.
@@ -268,7 +262,7 @@ impl ReferencedBlobs {
         Self { after, arrivals: Some(arrivals), ..Self::default() }
     }
 
-    /// Adds those of the range. The capacity doubles as usual, but exceeds `count_max` only by what is needed.
+    /// Adds the blobs that are in the range. The capacity doubles as usual, but exceeds `count_max` only by what is needed.
     pub(crate) fn add(&mut self, mut blobs: Vec<BlobId>, count_max: usize) {
         blobs.retain(|blob| self.covers(*blob));
         let needed = self.blobs.len() + blobs.len();

@@ -43,16 +43,16 @@ pub struct JoiningNode<'a> {
     name: String,
     /// The initial placement if it bootstraps, including the other listed nodes.
     listed: Option<Placement>,
-    /// Whether it only has seeds, and no list of initial nodes.
+    /// Whether the node only has seeds, and no list of initial nodes.
     has_only_seeds: bool,
     access: &'a TopologyAccess,
     nodes: &'a dyn TopologyNodes,
     /// Set when an operator asks this node to bootstrap a cluster.
     bootstrap_requested: Arc<AtomicBool>,
     report: &'a (dyn Fn(&str) + Sync),
-    /// Whether it asks to replace a node of its name that had another disk.
+    /// Whether the node asks to replace a node of its name that had another disk.
     replaces_lost_disk: bool,
-    /// Whether it has begun to join a cluster before.
+    /// Whether the node has begun to join a cluster before.
     has_begun_to_join: bool,
     has_heard_of_cluster: HeardSignal,
     began: Instant,

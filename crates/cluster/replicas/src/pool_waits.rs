@@ -17,9 +17,9 @@ use tokio::time::{Instant, timeout};
 /// What the threads of a pool have spent most of their time on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum WaitCause {
-    /// They read or synced files.
+    /// The threads read or synced files.
     Disk,
-    /// They ran, or were ready to but got no CPU.
+    /// The threads ran, or were ready to but got no CPU.
     Cpu,
     /// Anything else, such as a lock.
     Other,

@@ -400,9 +400,6 @@ impl Replicas {
 }
 
 /// Reads the persisted placement, if any. Blocks.
-///
-/// # Errors
-/// When it is corrupt or the disk fails.
 pub fn persisted_placement(disk: &dyn Disk) -> Result<Option<Placement>, StartError> {
     Ok(PersistedPlacement::read(disk)?.map(|persisted| persisted.placement))
 }

@@ -91,9 +91,6 @@ pub trait Replication: Send + Sync + 'static {
     async fn read_barrier(&self, group: GroupId) -> Result<(), StoreError>;
 
     /// Runs a query over one subject's rows. `effort` decides whether it runs inline or on a blocking thread.
-    ///
-    /// # Errors
-    /// When the tables cannot be read.
     async fn query_rows(
         &self,
         group: GroupId,
@@ -103,9 +100,6 @@ pub trait Replication: Send + Sync + 'static {
     ) -> Result<(), StoreError>;
 
     /// As [`query_rows`](Self::query_rows), but calls the query once on the caller's thread. Blocks.
-    ///
-    /// # Errors
-    /// When the tables cannot be read.
     fn query_rows_blocking(
         &self,
         group: GroupId,
@@ -114,9 +108,6 @@ pub trait Replication: Send + Sync + 'static {
     ) -> Result<(), StoreError>;
 
     /// Lists up to `limit` accounts of the group after `after`, in ascending order.
-    ///
-    /// # Errors
-    /// When the tables cannot be read.
     async fn accounts(
         &self,
         group: GroupId,
@@ -125,21 +116,12 @@ pub trait Replication: Send + Sync + 'static {
     ) -> Result<Vec<AccountId>, StoreError>;
 
     /// Lists the domains of the group. Some may be removed, or belong to a slot that is moving.
-    ///
-    /// # Errors
-    /// When the tables cannot be read.
     async fn domains(&self, group: GroupId) -> Result<Vec<Subject>, StoreError>;
 
     /// Lists the address records of the group.
-    ///
-    /// # Errors
-    /// When the tables cannot be read.
     async fn addresses(&self, group: GroupId) -> Result<Vec<AddressRecord>, StoreError>;
 
     /// Lists the group's accounts whose rows match a predicate, optionally only in the given slots.
-    ///
-    /// # Errors
-    /// When the tables cannot be read.
     async fn accounts_where(
         &self,
         group: GroupId,
@@ -175,9 +157,6 @@ pub trait Replication: Send + Sync + 'static {
 
     /// Returns about `bytes_max` of a group's applied entries after a position. `None` if the log does not continue
     /// from there.
-    ///
-    /// # Errors
-    /// When the log cannot be read.
     async fn applied_after(
         &self,
         _group: GroupId,

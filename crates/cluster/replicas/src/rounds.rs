@@ -44,9 +44,6 @@ impl GroupFailures {
     }
 
     /// Returns the first failure.
-    ///
-    /// # Errors
-    /// If there is one.
     pub fn into_result(self) -> Result<(), RoundError> {
         self.0.map_or(Ok(()), Err)
     }

@@ -25,9 +25,6 @@ const LOGIN_REDIRECTS_MAX: usize = 2;
 
 impl Router {
     /// Returns the account that has this address. Unlike [`Authentication::account_at`], which serves a guest, it waits through an outage.
-    ///
-    /// # Errors
-    /// If the group of the address is unavailable.
     pub async fn account_of_address(&self, address: &Address) -> Result<Option<AccountId>, StoreError> {
         self.account_named(&mut self.attempts(), address.as_str()).await
     }

@@ -23,9 +23,6 @@ impl Router {
     }
 
     /// Has a node run a share of a restore. The call is not retried.
-    ///
-    /// # Errors
-    /// If the node is unavailable.
     pub async fn restore_share(
         &self,
         node: &str,
@@ -36,9 +33,6 @@ impl Router {
     }
 
     /// Stores content for an account that is being restored.
-    ///
-    /// # Errors
-    /// A storage error.
     pub async fn restore_content(
         &self,
         account: AccountId,

@@ -23,13 +23,13 @@ pub struct Deferral {
 /// What the catch-up job is doing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Phase {
-    /// It brings nothing back by itself.
+    /// The job brings nothing back by itself.
     Idle,
     /// Any account may be about to change. Only now may all mail wait, and never for a backup that has failed.
     FirstPass,
     /// The first pass cannot begin, because the cluster has yielded the backup.
     Yielded,
-    /// It repeats what has failed.
+    /// The job repeats what has failed.
     Repeating,
 }
 
@@ -76,34 +76,27 @@ impl Deferral {
             phase,
             released: (!has_released_any).then_some(awaited.released),
             // A copy that has taken the backup may have created any account.
-            addresses: awaited
-                .addresses
-                .filter(|_| state.restores.is_empty() && state.predecessor.is_none() && !state.has_yielded),
+            addresses: if state.restores.is_empty() && state.predecessor.is_none() && !state.has_yielded {
+                awaited.addresses
+            } else {
+                None
+            },
             domains: is_listed.then_some(awaited.domains),
         }
     }
 
     /// Checks that none of these addresses may return. They are only read if some address may.
-    ///
-    /// # Errors
-    /// Otherwise.
     pub fn check_addresses(&self, addresses: impl IntoIterator<Item = Address>) -> Result<(), StoreError> {
         let awaited = self.addresses.as_ref().ok_or(AWAITED)?;
         check(!awaited.is_empty() && addresses.into_iter().any(|address| awaited.contains(&address)))
     }
 
     /// Checks that an address may not return, in any spelling.
-    ///
-    /// # Errors
-    /// Otherwise.
     pub fn check_address(&self, address: &Address) -> Result<(), StoreError> {
         self.check_addresses([address.as_str()].into_iter().flat_map(Address::candidates))
     }
 
     /// Checks that the backup has taken none of these addresses from its present holder. They are only read if it has taken some.
-    ///
-    /// # Errors
-    /// Otherwise.
     pub fn check_holder(&self, addresses: impl IntoIterator<Item = Address>) -> Result<(), StoreError> {
         let released = self.released.as_ref().ok_or(AWAITED)?;
         check(!released.is_empty() && addresses.into_iter().any(|address| released.contains(&address)))
@@ -116,17 +109,11 @@ impl Deferral {
     }
 
     /// Checks that a domain may not return.
-    ///
-    /// # Errors
-    /// Otherwise.
     pub fn check_domain(&self, name: &DomainName) -> Result<(), StoreError> {
         check(self.domains.as_ref().is_none_or(|awaited| awaited.contains(name)))
     }
 
     /// Checks that mail may go to a passthrough backend.
-    ///
-    /// # Errors
-    /// Otherwise.
     pub fn check_backends(&self) -> Result<(), StoreError> {
         // The abandoned history may have cut an account over.
         check(self.phase.precedes_merge())

@@ -23,7 +23,7 @@ use crate::router::name_destination;
 
 /// Delay before a hedged request: the time that a read takes when the disk is not busy.
 const HEDGE_AFTER: Duration = Duration::from_millis(50);
-/// The same delay while the [`HedgeBudget`] is spent.
+/// Delay before a hedged request while the [`HedgeBudget`] is spent.
 const HEDGE_WITHOUT_BUDGET_AFTER: Duration = Duration::from_secs(2);
 /// The budget allows one useless hedged request for this many reads. The second constant bounds its credit and its debt.
 const READS_PER_HEDGE: i32 = 10;

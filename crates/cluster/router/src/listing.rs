@@ -31,7 +31,7 @@ type ListGroup<T> =
 
 /// What to list.
 pub struct Listing<T, K> {
-    /// Its name in the log.
+    /// The listing's name in the log.
     pub subject: &'static str,
     /// How many groups are asked at a time.
     pub concurrency: usize,
@@ -51,7 +51,7 @@ struct Progress<T, K> {
     items: Items<(GroupId, T)>,
     /// The key of the last item of each slot.
     last: BTreeMap<Slot, K>,
-    /// The same, when this round began.
+    /// The key of the last item of each slot when this round began.
     resumed_after: BTreeMap<Slot, K>,
 }
 

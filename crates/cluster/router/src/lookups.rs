@@ -45,9 +45,6 @@ impl Router {
     }
 
     /// Returns the address record for a user name, trying each of its [`Address::candidates`]. Aliases do not match.
-    ///
-    /// # Errors
-    /// If the group of a candidate is unavailable.
     pub async fn record_named(&self, name: &str) -> Result<Option<AddressRecord>, StoreError> {
         self.record_named_within(&mut self.attempts(), name).await
     }
@@ -81,17 +78,11 @@ impl Router {
     }
 
     /// Reads a domain from its group.
-    ///
-    /// # Errors
-    /// If that group is unavailable.
     pub async fn look_up_domain(&self, name: &DomainName) -> Result<DomainLookup, StoreError> {
         self.at_leader(name.id().slot(), |node| async move { node.domain(name).await }).await
     }
 
     /// Returns the domain of an address, if it has one that exists.
-    ///
-    /// # Errors
-    /// If its group is unavailable.
     pub async fn domain_of(&self, address: &Address) -> Result<Option<Domain>, StoreError> {
         match DomainName::of(address) {
             Some(name) => Ok(self.look_up_domain(&name).await?.domain),
@@ -100,9 +91,6 @@ impl Router {
     }
 
     /// Fails if the node that has the domain of an unknown address may have been reverted to a snapshot.
-    ///
-    /// # Errors
-    /// A transient error in that case.
     pub async fn check_confirmed(&self, address: Option<Address>) -> Result<(), StoreError> {
         match address.as_ref().and_then(DomainName::of) {
             Some(name) if self.look_up_domain(&name).await?.is_unconfirmed => Err(StoreError::unavailable(
@@ -113,9 +101,6 @@ impl Router {
     }
 
     /// Fails if an unknown address may yet return from a backup, or its whole domain may be on a node that has not joined.
-    ///
-    /// # Errors
-    /// A transient error in that case.
     pub async fn check_not_awaited(&self, address: &Address) -> Result<(), StoreError> {
         self.deferral().check_address(address)?;
         let is_awaited = self.awaits_initial_node() && address.domain().is_some();

@@ -252,7 +252,10 @@ impl Job {
             let before = left.len();
             total = self.round(task, &left, total).await?;
             left.retain(|group| !total.finished.contains(group));
-            let Some(group) = left.first().filter(|_| total.failures.is_empty()) else {
+            if !total.failures.is_empty() {
+                return Ok(total);
+            }
+            let Some(group) = left.first() else {
                 return Ok(total);
             };
             pauses = if left.len() < before { 0 } else { pauses + 1 };

@@ -29,9 +29,6 @@ pub struct Backends {
 
 impl Router {
     /// Returns the backend that receives an account's mail, if any.
-    ///
-    /// # Errors
-    /// If the account's group is unavailable.
     pub async fn backend_for_delivery(
         &self,
         account: AccountId,

@@ -200,7 +200,7 @@ fn range_bytes(range: &ContentRange) -> u64 {
 #[derive(Clone, Copy)]
 struct Cut {
     range: u32,
-    /// Its bytes in this piece that have not arrived yet.
+    /// The range's bytes in this piece that have not arrived yet.
     bytes: u64,
 }
 

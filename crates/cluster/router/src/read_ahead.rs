@@ -102,7 +102,7 @@ impl ReadAhead {
 /// The side that goes at the client's pace.
 struct Consumer<P: Pieces> {
     shared: ReadAhead,
-    /// What it has not returned yet.
+    /// What the consumer has not returned yet.
     rest: P,
     ready: Batch<P::Item>,
     task: Option<ReaderTask<P::Item>>,
@@ -142,7 +142,7 @@ impl<P: Pieces> Consumer<P> {
 /// The side that goes at the storage's pace.
 struct Reader<P: Pieces> {
     shared: ReadAhead,
-    /// What it has not received yet.
+    /// What the reader has not received yet.
     rest: P,
     queue: Batch<P::Item>,
     queued_bytes: u64,
@@ -264,10 +264,11 @@ impl<P: Pieces> Reader<P> {
         self.loan = None;
         let free = self.shared.memory.available_permits() as u64 * 1024;
         let bytes = wanted.min(PIECE_BYTES_MAX).min(free / 3);
-        let permits = u32::try_from(bytes * 3 / 2 / 1024).ok();
-        self.loan = permits
-            .filter(|_| bytes > PIECE_BYTES_MIN)
-            .and_then(|permits| Arc::clone(&self.shared.memory).try_acquire_many_owned(permits).ok());
+        if bytes > PIECE_BYTES_MIN
+            && let Ok(permits) = u32::try_from(bytes * 3 / 2 / 1024)
+        {
+            self.loan = Arc::clone(&self.shared.memory).try_acquire_many_owned(permits).ok();
+        }
         self.piece_bytes = self.loan.as_ref().map_or(PIECE_BYTES_MIN, |_| bytes);
     }
 }

@@ -318,9 +318,6 @@ impl Router {
     }
 
     /// Logs a rejection, subject to throttling, and returns the result unchanged.
-    ///
-    /// # Errors
-    /// That of the result.
     pub fn log_refusal<T>(
         &self,
         account: Option<AccountId>,
@@ -428,10 +425,10 @@ impl Router {
 
     /// Returns the log for the waits of such a request.
     pub(crate) fn waits_for(&self, name: &str) -> WaitLog {
-        self.limiter(name)
-            .filter(|_| !self.is_unattended)
-            .map(|limiter| limiter.waits.clone())
-            .unwrap_or_default()
+        match self.limiter(name) {
+            Some(limiter) if !self.is_unattended => limiter.waits.clone(),
+            _ => WaitLog::default(),
+        }
     }
 
     /// Returns the lanes to the likeliest leader of an account's group.

@@ -74,7 +74,7 @@ pub(crate) struct Spooled {
     bytes: u64,
     room: SpoolReservation,
     began: Instant,
-    /// Its part of the shared memory.
+    /// The content's part of the shared memory.
     borrowed: Vec<OwnedSemaphorePermit>,
 }
 
@@ -151,10 +151,14 @@ impl Spooled {
         let may_borrow = matches!(self.backing, Backing::Memory(_))
             && self.bytes <= self.spool.options.shared_memory_bytes / SHARED_MEMORY_SHARES
             && self.began.elapsed() <= SHARED_MEMORY_TIME_MAX;
-        let permits = u32::try_from(bytes.div_ceil(1024)).ok().filter(|_| may_borrow);
-        let taken = permits
-            .and_then(|permits| Arc::clone(&self.spool.shared_memory).try_acquire_many_owned(permits).ok());
-        taken.map(|taken| self.borrowed.push(taken)).is_some()
+        if may_borrow
+            && let Ok(permits) = u32::try_from(bytes.div_ceil(1024))
+            && let Ok(taken) = Arc::clone(&self.spool.shared_memory).try_acquire_many_owned(permits)
+        {
+            self.borrowed.push(taken);
+            return true;
+        }
+        false
     }
 
     /// Moves the content from memory to a file.

@@ -30,7 +30,7 @@ impl SpoolOwner {
         Self::Backend(BuildHasherDefault::<DefaultHasher>::new().hash_one(backend.as_str()))
     }
 
-    /// Returns how many of its units count towards the common share of backends.
+    /// Returns how many of the owner's units count towards the common share of backends.
     fn backend_units(self, units: u64) -> u64 {
         match self {
             Self::Backend(_) => units,

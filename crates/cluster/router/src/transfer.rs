@@ -28,9 +28,6 @@ impl Router {
 
     /// Delivers a transfer to an account, or tells it that the transfer is cancelled. Returns the account's outcome,
     /// which is the same on every retry.
-    ///
-    /// # Errors
-    /// When the account's group does not respond.
     pub async fn deliver_transfer(
         &self,
         account: AccountId,
@@ -53,9 +50,6 @@ impl Router {
     }
 
     /// Returns whether a mailbox of `owner` exists and scripts of `user` may file messages into it.
-    ///
-    /// # Errors
-    /// When the owner's group does not answer.
     pub async fn may_file_into(
         &self,
         owner: AccountId,
@@ -67,17 +61,11 @@ impl Router {
 
     /// Notifies an account of whether another one shares mailboxes with it. A permanent rejection is logged and not
     /// retried.
-    ///
-    /// # Errors
-    /// When the account's group does not respond.
     pub async fn notify_sharing(&self, account: AccountId, notice: SharingNotice) -> Result<(), StoreError> {
         self.notify(account, TransferCommand::RecordSharing(notice)).await
     }
 
     /// Notifies an account that one of its grantees was deleted.
-    ///
-    /// # Errors
-    /// When the account's group does not respond.
     pub async fn notify_grantee_deleted(
         &self,
         account: AccountId,
@@ -127,7 +115,7 @@ impl Router {
             Reply::TransferBegun(begun) => Ok(StartedTransfer {
                 number: begun.number,
                 messages: begun.uids.len(),
-                next: begun.uids.last().filter(|_| begun.more).and_then(Uid::next),
+                next: if begun.more { begun.uids.last().and_then(Uid::next) } else { None },
             }),
             other => Err(StoreError::Internal(format!("unexpected reply to a new transfer: {other:?}"))),
         }

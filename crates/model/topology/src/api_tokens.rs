@@ -67,13 +67,13 @@ pub struct ApiTokenHash(pub [u8; 32]);
 pub struct ApiToken {
     /// The name that identifies its holder in the audit log. That of an issued token begins with its issuer's.
     pub name: String,
-    /// The hash of its secret.
+    /// The hash of the token's secret.
     pub hash: ApiTokenHash,
-    /// What it may do.
+    /// What the token may do.
     pub role: AdminRole,
-    /// The domains that it is limited to; empty for the whole site.
+    /// The domains that the token is limited to; empty for the whole site.
     pub domains: BTreeSet<DomainName>,
-    /// When it was created.
+    /// When the token was created.
     pub created: Timestamp,
     /// From when on it is refused.
     pub expires: Timestamp,

@@ -20,7 +20,7 @@ pub struct BackupState {
     pub restores: BTreeSet<ClusterId>,
     /// When an operator last chose this cluster as the backup's writer; zero if none has since the last takeover.
     pub claim: Timestamp,
-    /// Whether it leaves the backup and the bucket to a copy of itself.
+    /// Whether the cluster leaves the backup and the bucket to a copy of itself.
     pub has_yielded: bool,
     /// Whether the last takeover was a recovery without `--force`, which must not supersede a cluster that still runs.
     pub is_unforced: bool,
@@ -93,9 +93,9 @@ pub enum BackupStep {
     CatchUp(CatchUpStep),
     /// Names an unknown [`BackupState::predecessor`].
     FindPredecessor(ClusterId),
-    /// Names another one, unless the wait has ended.
+    /// Names another predecessor, unless the wait has ended.
     ReplacePredecessor(ClusterId),
-    /// Clears it.
+    /// Clears the predecessor.
     ForgetPredecessor,
     /// Raises [`BackupState::restored_mail_until`].
     HoldRestoredMail(Timestamp),

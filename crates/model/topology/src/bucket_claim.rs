@@ -25,7 +25,7 @@ impl ClaimToken {
         Self(token)
     }
 
-    /// Returns when it was issued.
+    /// Returns when the token was issued.
     #[must_use]
     pub fn time(self) -> Timestamp {
         Timestamp(u64::from_be_bytes(std::array::from_fn(|index| self.0[index])))

@@ -52,7 +52,7 @@ pub enum CatchUpStep {
     Begin(u64),
     /// Ends a pass.
     End {
-        /// Its number.
+        /// The number of the pass.
         pass: u64,
         /// See [`CatchUpJob::has_failed`].
         has_failed: bool,
@@ -68,11 +68,11 @@ pub enum CatchUpStep {
 }
 
 impl Awaited {
-    /// Bounds the size of the topology.
+    /// The maximum number of addresses, which bounds the size of the topology.
     pub const ADDRESSES_MAX: usize = 1_000;
-    /// Likewise.
+    /// The maximum number of domains, which bounds the size of the topology.
     pub const DOMAINS_MAX: usize = 10_000;
-    /// Likewise.
+    /// The maximum number of released addresses, which bounds the size of the topology.
     pub const RELEASED_MAX: usize = 10_000;
 
     /// Returns that nothing is awaited.

@@ -47,7 +47,7 @@ pub enum Command {
     CreateGroup {
         /// The group's id, which must be the next unused one.
         group: GroupId,
-        /// The node of its first replica.
+        /// The node of the group's first replica.
         on: NodeId,
     },
     /// Marks a group as initialized, so that it is never bootstrapped again.
@@ -126,7 +126,7 @@ pub struct Properties {
     /// The feature level from which it may be proposed. Below the floor, that is only what removes a dead node or site, or fences
     /// outdated data.
     pub level: FeatureLevel,
-    /// How it is treated if another process submits it.
+    /// How the command is treated if another process submits it.
     pub admission: Admission,
 }
 
@@ -211,21 +211,21 @@ impl Command {
 /// What a storage node reports about itself at each start.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Announcement {
-    /// Its name, as in its certificate.
+    /// The node's name, as in its certificate.
     pub name: String,
     /// `host:port` at which other processes reach it.
     pub address: String,
-    /// Its failure domain.
+    /// The node's failure domain.
     pub zone: String,
-    /// Its data centre, if it names one. Ignored below [`FeatureLevel::SECOND_SITE`].
+    /// The node's data centre, if it names one. Ignored below [`FeatureLevel::SECOND_SITE`].
     pub site: Option<String>,
-    /// The id of its data directory.
+    /// The id of the node's data directory.
     pub disk: DiskId,
     /// The highest feature level that it supports.
     pub feature_level_max: FeatureLevel,
-    /// Its version.
+    /// The node's version.
     pub version: String,
-    /// Its previous node id, or `None` for a new node. Sent from [`FeatureLevel::FLOOR`] on, so that a node
+    /// The node's previous node id, or `None` for a new node. Sent from [`FeatureLevel::FLOOR`] on, so that a node
     /// that was removed in the meantime is rejected instead of treated as new.
     pub returning: Option<NodeId>,
 }

@@ -46,7 +46,7 @@ pub enum Hold {
 }
 
 impl Hold {
-    /// Returns whether it may last until an operator acts.
+    /// Returns whether the hold may last until an operator acts.
     #[must_use]
     pub fn is_lasting(self) -> bool {
         match self {

@@ -39,7 +39,10 @@ pub fn plan_leaders(topology: &Topology, observed: &NodeLiveness) -> Vec<LeaderC
         match topology.recorded_leader(*id) {
             None => planner.replace(*id, group),
             Some(_) if topology.layout.is_paused || topology.layout.pinned.contains(id) => {}
-            Some(node) => movable.extend(planner.is_available(node).then_some((*id, (group, node)))),
+            Some(node) if planner.is_available(node) => {
+                movable.insert(*id, (group, node));
+            }
+            Some(_) => {}
         }
     }
     // The widest gap closes first, so that no leader passes through a node that will have too many itself.

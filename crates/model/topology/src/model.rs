@@ -80,7 +80,7 @@ pub struct Topology {
     pub is_rolled_back: bool,
     /// Which site has the voters, and which the standbys.
     pub sites: Sites,
-    /// What it has yet to get from a backup, and whether it may write to its own.
+    /// What the cluster has yet to get from a backup, and whether it may write to its own.
     pub backup: BackupState,
     /// The recorded leaders, pins and splits.
     pub layout: LayoutState,
@@ -99,21 +99,21 @@ impl Topology {
 /// A storage node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Node {
-    /// Its name, as in its certificate. Unique among the nodes that are not lost.
+    /// The node's name, as in its certificate. Unique among the nodes that are not lost.
     pub name: String,
     /// `host:port` at which other processes reach it; empty for a standalone process.
     pub address: String,
-    /// Its failure domain, such as a rack or a building. A group's replicas are spread across zones.
+    /// The node's failure domain, such as a rack or a building. A group's replicas are spread across zones.
     pub zone: String,
-    /// Its data centre.
+    /// The node's data centre.
     pub site: String,
-    /// Its administrative state.
+    /// The node's administrative state.
     pub state: NodeState,
-    /// The id of its data directory, once announced.
+    /// The id of the node's data directory, once announced.
     pub disk: Option<DiskId>,
     /// The highest feature level that it supports.
     pub feature_level_max: FeatureLevel,
-    /// Its version, for display.
+    /// The node's version, for display.
     pub version: String,
 }
 
@@ -126,20 +126,20 @@ pub enum NodeState {
     Cordoned,
     /// Like cordoned, and only leads a group if no other node can.
     Drained,
-    /// Its replicas are being moved away. It is removed once it has none.
+    /// The node's replicas are being moved away. It is removed once it has none.
     Leaving,
-    /// Its disk is gone. Its replicas are recreated elsewhere.
+    /// The node's disk is gone. Its replicas are recreated elsewhere.
     Lost,
 }
 
 /// The membership status of a node with an existing data directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MembershipStatus {
-    /// It is a member.
+    /// The node is a member.
     Member,
-    /// It was removed or declared lost, and its name is unused.
+    /// The node was removed or declared lost, and its name is unused.
     Removed,
-    /// It was removed or declared lost, and another node now has its name.
+    /// The node was removed or declared lost, and another node now has its name.
     Replaced,
 }
 
@@ -150,7 +150,7 @@ pub struct Group {
     pub replicas: BTreeMap<ReplicaId, NodeId>,
     /// The permanent learners in the site that has no voter of the group.
     pub standbys: BTreeMap<ReplicaId, NodeId>,
-    /// Those of them that have never been complete, and count towards no majority. From [`FeatureLevel::STANDBY_SETS`] on.
+    /// The standbys that have never been complete, and count towards no majority. From [`FeatureLevel::STANDBY_SETS`] on.
     pub filling: BTreeSet<ReplicaId>,
     /// If the change is a *swap*, the former standbys, which replace all other replicas.
     pub incoming: BTreeSet<ReplicaId>,
@@ -170,7 +170,7 @@ pub struct Change {
     pub remove: Option<ReplicaId>,
     /// The reason for the change.
     pub reason: ChangeReason,
-    /// Whether it is being rolled back: `add` is removed instead, and `remove` stays.
+    /// Whether the change is being rolled back: `add` is removed instead, and `remove` stays.
     pub abandoned: bool,
 }
 

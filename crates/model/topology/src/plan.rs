@@ -115,8 +115,12 @@ impl<'a> Planner<'a> {
                 *planner.load.entry(*node).or_default() += 1;
             }
             // The voter that leaves a group without a standby will become one.
-            let leaving = group.change.and_then(|change| group.replicas.get(&change.remove?));
-            for node in group.standbys.values().chain(leaving.filter(|_| group.standbys.is_empty())) {
+            let leaving = if group.standbys.is_empty() {
+                group.change.and_then(|change| group.replicas.get(&change.remove?))
+            } else {
+                None
+            };
+            for node in group.standbys.values().chain(leaving) {
                 *planner.standbys.entry(*node).or_default() += 1;
             }
             let change = group.change.iter();
@@ -164,7 +168,7 @@ impl<'a> Planner<'a> {
         (self.shares.as_ref().map(|shares| shares.load(node)), self.count(node))
     }
 
-    /// Likewise, for the target of a group's replica.
+    /// As [`load`](Self::load), for the target of a group's replica.
     fn load_with(&self, node: NodeId, id: GroupId) -> (Option<Share>, usize) {
         (self.shares.as_ref().map(|shares| shares.load_with(node, id)), self.count(node))
     }
@@ -388,8 +392,8 @@ impl<'a> Planner<'a> {
             *self.load.entry(node).or_default() += 1;
         }
         let left = change.remove.and_then(|replica| group.replicas.get(&replica));
-        if let Some(node) =
-            left.filter(|_| change.add_on.is_some_and(|node| group.standby_on(node).is_some()))
+        if let Some(node) = left
+            && change.add_on.is_some_and(|node| group.standby_on(node).is_some())
         {
             *self.standbys.entry(*node).or_default() += 1;
         }

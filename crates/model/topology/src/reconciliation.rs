@@ -49,11 +49,11 @@ pub struct Duplicate {
 pub enum ReconciliationStep {
     /// A lost group has its state of this time again.
     Restored(Timestamp),
-    /// Its accounts have their records, except in this number of lost groups.
+    /// The group's accounts have their records, except in this number of lost groups.
     Checked(u32),
     /// One of its accounts has such an address, or no longer.
     Duplicate(AccountId, Option<Duplicate>),
-    /// Its accounts are in these domains, which a lost group has stored.
+    /// The group's accounts are in these domains, which a lost group has stored.
     LostDomains(BTreeSet<DomainName>),
 }
 

@@ -88,7 +88,10 @@ impl Topology {
         let mut common = BTreeMap::<NodeId, usize>::new();
         for group in self.groups.values() {
             let count = others.iter().filter(|node| group.on(**node).is_some()).count();
-            for node in group.replicas.values().filter(|_| count > 0) {
+            if count == 0 {
+                continue;
+            }
+            for node in group.replicas.values() {
                 *common.entry(*node).or_default() += count;
             }
         }

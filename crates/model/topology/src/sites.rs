@@ -39,13 +39,13 @@ pub struct Sites {
 /// An operator's change of the sites, with the name of the one that it concerns.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SiteChange {
-    /// Makes it the standby site.
+    /// Makes the site the standby site.
     Add(String),
-    /// Likewise, and sets [`Sites::standbys`].
+    /// As [`Add`](Self::Add), and sets [`Sites::standbys`].
     AddWith(String, u32),
     /// Drops all its standbys.
     Remove(String),
-    /// Makes it the primary site, and the other the standby site.
+    /// Makes the site the primary site, and the other the standby site.
     SwitchOver(String),
     /// Declares that nothing more is needed of it, after a takeover.
     Finish(String),
@@ -174,7 +174,7 @@ impl Topology {
     ) -> Result<String, Rejection> {
         let recorded = self.site_of(node).map(str::to_owned);
         // Earlier versions ignore it, and all replicas must compute the same result.
-        let announced = announced.filter(|_| self.feature_level >= FeatureLevel::SECOND_SITE);
+        let announced = if self.feature_level >= FeatureLevel::SECOND_SITE { announced } else { None };
         // Once there have been two sites, a node without a name may be in either.
         let has_had_two = self.sites.standby.is_some() || self.sites.former.is_some();
         let unnamed = if has_had_two { DEFAULT_SITE } else { &self.sites.primary };
@@ -231,8 +231,11 @@ impl Topology {
                     return Err(Rejection::Busy);
                 }
                 // The site of an unfinished takeover keeps its place.
-                let removed = self.sites.standby.take().filter(|_| self.sites.salvage_since.is_none());
-                self.sites.former = removed.or(self.sites.former.take());
+                if let Some(removed) = self.sites.standby.take()
+                    && self.sites.salvage_since.is_none()
+                {
+                    self.sites.former = Some(removed);
+                }
                 self.sites.standbys = 1;
                 self.groups.values_mut().for_each(Group::drop_standbys);
             }

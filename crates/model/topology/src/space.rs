@@ -44,9 +44,9 @@ impl DiskSpace {
 pub struct DiskUsage {
     /// The size of all its bodies before compression.
     pub body_bytes: u64,
-    /// Their size in the blob segments.
+    /// The bodies' size in the blob segments.
     pub live_bytes: u64,
-    /// The space that its replicas could take. What other programs use is not part of it.
+    /// The space that the node's replicas could take. What other programs use is not part of it.
     pub capacity_bytes: u64,
 }
 
@@ -71,7 +71,7 @@ impl DiskUsage {
 pub struct SpaceBudget {
     group_bytes: BTreeMap<GroupId, u64>,
     spare_bytes: BTreeMap<NodeId, u64>,
-    /// The part of it that optional copies leave free.
+    /// The part of each node's spare space that optional copies leave free.
     room_bytes: BTreeMap<NodeId, u64>,
     /// The part that the later batches of splits will take. Necessary copies may take it first.
     promised_bytes: BTreeMap<NodeId, u64>,
@@ -176,7 +176,7 @@ impl SpaceBudget {
         self.batch_leaves_room(node, bytes.saturating_add(*promised))
     }
 
-    /// Likewise, for a batch of a split. Promises do not count, or two splits could wait for each other.
+    /// As [`leaves_room`](Self::leaves_room), for a batch of a split. Promises do not count, or two splits could wait for each other.
     pub(crate) fn batch_leaves_room(&self, node: NodeId, bytes: u64) -> bool {
         self.has_room(node, bytes.saturating_add(*self.room_bytes.get(&node).unwrap_or(&0)))
     }

@@ -99,9 +99,11 @@ impl<'a> SplitPlanner<'a> {
     #[must_use]
     pub fn plan(&self, bytes_max: u64) -> Vec<Command> {
         let splits = &self.topology.layout.splits;
-        let steps = splits.iter().filter_map(|(to, split)| self.advance(*to, split).ok());
-        let mut commands: Vec<_> = steps.into_iter().collect();
-        if let Some(limit) = self.limit(bytes_max).filter(|_| splits.len() < SPLITS_MAX) {
+        let mut commands: Vec<_> =
+            splits.iter().filter_map(|(to, split)| self.advance(*to, split).ok()).collect();
+        if let Some(limit) = self.limit(bytes_max)
+            && splits.len() < SPLITS_MAX
+        {
             let new = self.due(limit).into_iter().find_map(|id| self.begin(id, limit).ok());
             commands.extend(new.map(|new| Command::Layout(LayoutStep::BeginSplit(new))));
         }

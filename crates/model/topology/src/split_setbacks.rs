@@ -20,9 +20,9 @@ const SLOT_TRIES_MAX: u32 = 3;
 /// An aborted batch.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Setback {
-    /// Its slots, one of which may be unable to move.
+    /// The batch's slots, one of which may be unable to move.
     pub suspects: SlotSet,
-    /// How often it was aborted. The half of an aborted batch inherits the count.
+    /// How often the batch was aborted. The half of an aborted batch inherits the count.
     pub tries: u32,
 }
 

@@ -24,7 +24,7 @@ pub struct Split {
 pub struct NewSplit {
     /// The new group's ID, which must be the next unused one.
     pub to: GroupId,
-    /// The nodes of its voters. It has all of them from the start, so that it never depends on one node. The first leads it.
+    /// The nodes of the new group's voters. It has all of them from the start, so that it never depends on one node. The first leads it.
     pub nodes: Vec<NodeId>,
     /// What moves to it.
     pub split: Split,

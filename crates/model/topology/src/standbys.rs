@@ -44,7 +44,7 @@ impl Group {
         filled
     }
 
-    /// Returns whether its change is a swap.
+    /// Returns whether the group's change is a swap.
     #[must_use]
     pub fn is_swapping(&self) -> bool {
         !self.incoming.is_empty()
@@ -149,7 +149,9 @@ impl Topology {
                 group.standbys.remove(&replica).ok_or(Rejection::NoSuchReplica)?;
                 group.filling.remove(&replica);
             }
-            StandbyChange::MarkFilled(replica) => drop(group.filling.remove(&replica)),
+            StandbyChange::MarkFilled(replica) => {
+                group.filling.remove(&replica);
+            }
             StandbyChange::Promote => {
                 if self.sites.is_preparing {
                     self.sites.change_roles();

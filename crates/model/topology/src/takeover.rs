@@ -27,7 +27,7 @@ pub(crate) const COMMIT_TIME_MAX: Duration = Duration::from_secs(300);
 pub struct TakeoverPlan {
     /// The site that continues.
     pub site: String,
-    /// Its nodes that respond.
+    /// The site's nodes that respond.
     pub nodes: BTreeSet<NodeId>,
     /// The member that becomes the only voter of each mail group, unless a switchover has already moved the group's quorum.
     pub voters: BTreeMap<GroupId, (ReplicaId, NodeId)>,
@@ -35,7 +35,7 @@ pub struct TakeoverPlan {
     pub kept: BTreeMap<GroupId, BTreeMap<ReplicaId, NodeId>>,
     /// The groups of which no majority of this site's copies survives, so that a barrier may have been undone.
     pub minorities: Vec<GroupId>,
-    /// They have everything that was acknowledged before this time. `None` if that is unknown.
+    /// The survivors have everything that was acknowledged before this time. `None` if that is unknown.
     pub recovery_point: Option<Timestamp>,
     /// The mail groups without such a member, which are restored from the backup.
     pub lost: BTreeSet<GroupId>,
@@ -130,7 +130,11 @@ impl Topology {
                 lost: plan.lost.clone(),
                 incomplete: survivors.clone(),
                 unchecked: survivors,
-                earlier_salvage_since: earlier.filter(|_| self.feature_level >= FeatureLevel::STANDBY_SETS),
+                earlier_salvage_since: if self.feature_level >= FeatureLevel::STANDBY_SETS {
+                    earlier
+                } else {
+                    None
+                },
                 keeps_caches: plan.keeps_caches,
                 ..Reconciliation::default()
             },

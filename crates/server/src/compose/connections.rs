@@ -81,7 +81,7 @@ pub fn router(context: &ProcessContext, role: Role, local: Option<&Node>) -> Res
     }
     let settings = &context.settings;
     let routing = options::accounts::router(settings, context.data.private("spool")?);
-    let near = context.topology.this.clone().filter(|_| local.is_some());
+    let near = if local.is_some() { context.topology.this.clone() } else { None };
     let router = Router::new(context.topology.layout.clone(), nodes, routing)
         .with_default_backends(options::passthrough::default_backends(settings))
         .with_request_limits(options::accounts::requests(settings))

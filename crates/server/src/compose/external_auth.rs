@@ -15,10 +15,6 @@ use tls::{ClientCas, Clock, MailClient, PresentedCertificate};
 use crate::options::logins;
 
 /// Returns the OAuth issuers, if any are configured.
-///
-/// # Errors
-///
-/// Fails if its settings are invalid.
 pub fn issuer(settings: &Settings) -> Result<Option<Arc<Issuers>>, Failure> {
     let Some(options) = logins::issuer(settings)? else {
         return Ok(None);
@@ -51,16 +47,12 @@ fn console_client(
         return Ok(None);
     };
     // A node that serves no console only verifies its tokens.
-    let file = console.client_secret_file.as_ref().filter(|_| console.enabled);
+    let file = if console.enabled { console.client_secret_file.as_ref() } else { None };
     let secret = file.map(|file| crate::options::read_required_secret("console.client_secret_file", file));
     Ok(Some(ConsoleClient::new(id, secret.transpose()?, issuer, transport)))
 }
 
 /// Returns the verifiers of external credentials, using this issuer.
-///
-/// # Errors
-///
-/// Fails if the client CA file cannot be read.
 pub fn external_verifiers(
     settings: &Settings,
     issuer: Option<&Arc<Issuers>>,

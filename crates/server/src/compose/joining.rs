@@ -15,7 +15,7 @@ use super::{ProcessContext, static_topology};
 
 /// The initial state of a storage node.
 pub struct InitialState {
-    /// Its replicas and the other nodes.
+    /// The node's replicas and the other nodes.
     pub placement: Placement,
     /// The initial topology, if the cluster may not have been bootstrapped yet.
     pub founding: Option<Box<Topology>>,
@@ -46,9 +46,14 @@ pub async fn start(
     let listed = context.topology.placement()?;
     // A node that was stopped while joining must not bootstrap its own cluster now, nor mistake the id in its settings
     // for the one that the cluster assigned.
-    let begun = listed
-        .clone()
-        .filter(|_| !context.topology.is_networked() || disk_identity::has_bootstrapped(&context.data));
+    let begun = match &listed {
+        Some(listed)
+            if !context.topology.is_networked() || disk_identity::has_bootstrapped(&context.data) =>
+        {
+            Some(listed.clone())
+        }
+        _ => None,
+    };
     let (placement, disk) = match (disk, kept.or(begun)) {
         (Some(disk), Some(placement)) => (placement, disk),
         (disk, _) if context.topology.is_networked() => {

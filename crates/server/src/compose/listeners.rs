@@ -51,10 +51,6 @@ pub enum RpcSocket {
 
 impl RpcSocket {
     /// Serves `services` until `stop`.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the listener fails.
     pub async fn serve(self, services: Services, stop: CancellationToken) -> Result<(), Failure> {
         let listener = match self {
             Self::Tcp(socket, cluster) => match socket.listener(&stop).await {
@@ -153,8 +149,10 @@ pub fn named(setting: &str, path: &Path) -> String {
 
 /// Returns the path of the admin socket.
 pub fn admin_socket(context: &ProcessContext) -> Option<PathBuf> {
-    let path = context.settings.listen.admin_socket.as_ref();
-    path.filter(|_| context.has_role(Role::Storage)).map(|path| context.data.join(path))
+    if !context.has_role(Role::Storage) {
+        return None;
+    }
+    context.settings.listen.admin_socket.as_ref().map(|path| context.data.join(path))
 }
 
 /// Adds mTLS to gRPC sockets.

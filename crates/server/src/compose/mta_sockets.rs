@@ -61,8 +61,10 @@ impl MtaProtocol {
 
     /// Returns the path of the Unix socket.
     pub fn socket(self, context: &ProcessContext) -> Option<PathBuf> {
+        if !context.has_role(self.role()) {
+            return None;
+        }
         let (_, path) = self.endpoints(&context.settings.listen);
-        let path = path.filter(|_| context.has_role(self.role()));
         path.map(|path| context.data.join(path))
     }
 

@@ -112,10 +112,6 @@ pub(super) async fn predecessor(
 }
 
 /// Writes a recovery's number to the backup destination, if there is one.
-///
-/// # Errors
-///
-/// Returns the cause.
 pub async fn record_takeover(
     settings: &Settings,
     recovered: &Topology,

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a start may go without progress. It is generous, because a start that is killed loses its work.
 const START_EXTENSION: Duration = Duration::from_mins(5);
-/// The same for a stop: `TimeoutStopSec` of the unit.
+/// How long a stop may go without progress: `TimeoutStopSec` of the unit.
 const STOP_EXTENSION: Duration = Duration::from_secs(90);
 /// A step without progress is warned of after this long, and again at this interval.
 const WARNING_INTERVAL: Duration = Duration::from_mins(1);
@@ -28,7 +28,7 @@ const DISK_BYTES_MIN: u64 = 256 * 1024;
 pub enum Sign {
     /// Nothing, because it waits for other processes. It logs its own reasons.
     None,
-    /// It ends by itself within this time.
+    /// The step ends by itself within this time.
     Timeout(Duration),
     /// The process uses its disk. Nothing else may run during such a step.
     Disk,

@@ -247,10 +247,6 @@ impl Storage {
 
 /// Maps a replica error to an exit code. Corruption needs an operator; other failures may be transient, which a restart
 /// will show.
-///
-/// # Errors
-///
-/// Fails if `outcome` is an error.
 pub fn or_exit_on_start_error<T>(outcome: Result<T, StartError>, attempt: &str) -> Result<T, Failure> {
     outcome.or_else(|error| {
         let exit = match error.kind() {
@@ -269,12 +265,12 @@ pub fn with_remedy(failure: Failure, replicas: &Replicas) -> Failure {
     }
     let placement = replicas.placement();
     let salvage = "`facteur salvage --to DIR` exports the mail that this node can still read";
-    match placement.name(placement.this).filter(|_| placement.nodes.len() > 1) {
-        None => failure.advise(salvage),
-        Some(name) => failure.advise(format!(
+    match placement.name(placement.this) {
+        Some(name) if placement.nodes.len() > 1 => failure.advise(format!(
             "this replica cannot be repaired locally. If the other nodes are healthy, run `facteur node replace {name}` \
              on one of them, and start this node with an empty data directory. Otherwise {salvage}"
         )),
+        _ => failure.advise(salvage),
     }
 }
 

@@ -36,9 +36,6 @@ pub struct ConfiguredReceiver {
 }
 
 /// Returns the receiver, if there is one.
-///
-/// # Errors
-/// If its settings or files are unusable.
 pub fn receiver(settings: &Settings) -> Result<Option<ConfiguredReceiver>, Failure> {
     let endpoint = options::webhook::endpoint(settings).or_exit(Exit::Config, "settings: `webhook.url`")?;
     let Some((endpoint, secret_file)) = endpoint.zip(settings.webhook.secret_file.clone()) else {

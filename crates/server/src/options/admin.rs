@@ -15,10 +15,6 @@ use settings::{Role, Settings};
 const HELP_SCHEMES: [&str; 4] = ["https://", "http://", "mailto:", "tel:"];
 
 /// Returns the options of the REST API for a process with this name and host name.
-///
-/// # Errors
-///
-/// Fails if the console's logo cannot be used.
 pub fn api(settings: &Settings, name: &str, host: &str) -> Result<ApiOptions, Failure> {
     Ok(ApiOptions {
         connections: super::proxy::http_connections(settings),
@@ -103,7 +99,8 @@ pub fn problems(settings: &Settings) -> Vec<String> {
     let broken = rules.into_iter().filter(|(is_broken, _)| *is_broken);
     let mut problems: Vec<_> = broken.map(|(_, problem)| format!("settings: {problem}")).collect();
     // The check of files reports one that cannot be read.
-    if let Some(file) = console.logo_file.as_deref().filter(|_| is_served)
+    if let Some(file) = console.logo_file.as_deref()
+        && is_served
         && let Ok(Err(cause)) = read_logo(file).map(|bytes| Logo::new(&bytes))
     {
         problems.push(format!("{}: {cause}", super::file_context("console.logo_file", file)));

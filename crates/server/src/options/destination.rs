@@ -126,8 +126,9 @@ pub(super) fn problems(settings: &Settings) -> Vec<String> {
         }
     }
     let data_dir = std::path::absolute(&settings.server.data_dir).unwrap_or_default();
-    let directory =
-        |of: &DestinationSettings<'_>| of.destination.filter(|_| of.bucket().is_none()).map(PathBuf::from);
+    let directory = |of: &DestinationSettings<'_>| {
+        if of.bucket().is_some() { None } else { of.destination.map(PathBuf::from) }
+    };
     let bucket = |of: &DestinationSettings<'_>| {
         of.bucket().map(|(bucket, _)| {
             let service = of.s3_endpoint.unwrap_or_default().replace("{bucket}.", "");

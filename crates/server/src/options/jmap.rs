@@ -9,7 +9,7 @@ use super::memory::MemoryBudget;
 /// Requests may use this share of the memory for clients' buffers, but enough for a few of the largest messages.
 const BUFFER_SHARES: usize = 2;
 const MESSAGES_MIN: usize = 8;
-/// They never get more than this share of the whole budget for that.
+/// Requests never get more than this share of the whole budget for their messages.
 const BUDGET_SHARES_MIN: usize = 3;
 
 /// Returns the options of the service, for the process with this name on this host.

@@ -40,8 +40,10 @@ pub fn delimiters(settings: &Settings) -> Option<Delimiters> {
 
 /// Returns the delimiters at which recipients are split.
 pub fn subaddresses(settings: &Settings) -> Delimiters {
-    let delimiters = delimiters(settings).filter(|_| settings.lmtp.subaddress);
-    delimiters.unwrap_or_else(Delimiters::none)
+    match delimiters(settings) {
+        Some(delimiters) if settings.lmtp.subaddress => delimiters,
+        _ => Delimiters::none(),
+    }
 }
 
 /// Returns how delivery to an account that is over quota is answered.

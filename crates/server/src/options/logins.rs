@@ -30,10 +30,6 @@ pub fn logins(settings: &Settings, name: &str) -> LoginOptions {
 }
 
 /// Returns the OAuth issuer's options, if one is configured.
-///
-/// # Errors
-///
-/// Fails if the settings are invalid or the client secret file is unreadable.
 pub fn issuer(settings: &Settings) -> Result<Option<IssuerOptions>, Failure> {
     let oauth = &settings.oauth;
     let Some(issuer) = &oauth.issuer else {

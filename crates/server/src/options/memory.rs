@@ -20,7 +20,7 @@ const PROCESS_BYTES: u64 = 32 * MIB;
 const STORAGE_BYTES: u64 = 64 * MIB;
 /// What a storage node needs beyond its fixed memory: default password hashing and log caches, and the smallest caches.
 const STORAGE_BYTES_MIN: u64 = 72 * MIB;
-/// The same for a proxy, with the smallest buffers.
+/// What a proxy needs beyond its fixed memory, with the smallest buffers.
 const PROXY_BYTES_MIN: u64 = 24 * MIB;
 /// The part of a machine without a cgroup limit that is used before half is left to other programs.
 const MACHINE_BYTES_MIN: u64 = 1024 * MIB;

@@ -64,7 +64,10 @@ impl<'a> Resolver<'a> {
         let variable = self.exporter_variable("otlp_endpoint", signal, "ENDPOINT");
         let setting =
             telemetry.otlp_endpoint.as_deref().map(|url| ("telemetry.otlp_endpoint".to_owned(), url));
-        let (source, url) = variable.or(setting).filter(|_| self.is_enabled(signal))?;
+        let (source, url) = variable.or(setting)?;
+        if !self.is_enabled(signal) {
+            return None;
+        }
         let protocol = self.parse(self.exporter_variable("otlp_protocol", signal, "PROTOCOL"), |word| {
             OtlpProtocol::ALL.iter().copied().find(|protocol| protocol.word() == word)
         });
@@ -165,7 +168,9 @@ impl<'a> Resolver<'a> {
         resource.extend(self.settings.otel_variable("OTEL_SERVICE_NAME").map(service));
         resource
             .extend(telemetry.resource_attributes.iter().map(|pair| (pair.name.clone(), pair.value.clone())));
-        resource.extend(self.is_set("service_name").then(|| service(&telemetry.service_name)));
+        if self.is_set("service_name") {
+            resource.push(service(&telemetry.service_name));
+        }
         resource
     }
 
@@ -175,8 +180,10 @@ impl<'a> Resolver<'a> {
 
     /// Returns a variable, unless the setting overrides it.
     fn variable(&self, setting: &str, name: &str) -> Option<Variable<'a>> {
-        let value = self.settings.otel_variable(name).filter(|_| !self.is_set(setting))?;
-        Some((name.to_owned(), value))
+        if self.is_set(setting) {
+            return None;
+        }
+        Some((name.to_owned(), self.settings.otel_variable(name)?))
     }
 
     fn exporter_variable(&self, setting: &str, signal: OtlpSignal, suffix: &str) -> Option<Variable<'a>> {

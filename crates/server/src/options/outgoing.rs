@@ -9,10 +9,6 @@ use tls::{Clock, MailClient};
 use super::read_secret;
 
 /// Returns the outgoing queue's options for this host name.
-///
-/// # Errors
-///
-/// Fails if the SRS secret cannot be read.
 pub fn outgoing(settings: &Settings, host: &str) -> Result<OutgoingOptions, Failure> {
     let submission = &settings.submission;
     let secret = submission.srs_secret_file.as_ref();

@@ -5,10 +5,6 @@ use rspamd::TrainingEndpoints;
 use settings::Settings;
 
 /// Returns the training endpoints, if rspamd is configured.
-///
-/// # Errors
-///
-/// Fails if the URL is invalid.
 pub fn training_endpoints(settings: &Settings) -> Result<Option<TrainingEndpoints>, HttpError> {
     settings.rspamd.url.as_deref().map(TrainingEndpoints::of).transpose()
 }

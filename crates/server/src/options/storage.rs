@@ -213,7 +213,11 @@ pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOp
         outgoing,
         notifies_script_failures: settings.sieve.failure_notices,
         logs_message_ids: settings.log.mail_addresses,
-        detail_filing: super::accounts::name_style(settings).ok().filter(|_| settings.lmtp.file_by_detail),
+        detail_filing: if settings.lmtp.file_by_detail {
+            super::accounts::name_style(settings).ok()
+        } else {
+            None
+        },
         body_key_lifetime: body_key_lifetime(settings),
         quota: quota(settings),
         retention: Retention {
@@ -247,10 +251,6 @@ fn body_key_lifetime(settings: &Settings) -> Option<Duration> {
 }
 
 /// Returns the mailbox that shows users their deleted mail, if configured.
-///
-/// # Errors
-///
-/// Fails if the name is invalid.
 pub fn undelete_mailbox(settings: &Settings) -> Result<Option<MailboxName>, NameError> {
     let name = settings.undelete.mailbox.as_deref();
     name.map(MailboxName::parse).transpose()

@@ -25,9 +25,9 @@ pub struct TableFormat {
 /// The encryption of rows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TableKey {
-    /// They are not encrypted.
+    /// The rows are not encrypted.
     None,
-    /// They are encrypted with this data key.
+    /// The rows are encrypted with this data key.
     Data(DataKeyNumber),
     /// Another version has encrypted them, in a way that this one cannot read.
     Foreign,
@@ -49,10 +49,6 @@ impl fmt::Display for TableFormat {
 
 impl TableFormat {
     /// Returns the format of the tables in a data directory, or `None` if it has none. Changes nothing.
-    ///
-    /// # Errors
-    ///
-    /// Fails if they cannot be read.
     pub fn of(data: &Path) -> io::Result<Option<Self>> {
         let tables = data.join(TABLES);
         let entries = match fs::read_dir(&tables) {

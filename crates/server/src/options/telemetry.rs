@@ -7,7 +7,7 @@ use observability::{LevelControl, LogFormat, LogOptions, Options, OtlpOptions, S
 use settings::{LogLevel, Settings};
 use tracing::Level;
 
-/// That of the packages and the image.
+/// The data directory of the packages and the image.
 const USUAL_DATA_DIR: &str = "/var/lib/facteur";
 
 /// Returns the telemetry options of the process with this name in the cluster.

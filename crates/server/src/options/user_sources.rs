@@ -86,13 +86,16 @@ pub fn files(settings: &Settings) -> [(&'static str, Option<&PathBuf>); 5] {
     let is_enabled = |source| identity.sources.contains(&source);
     let with_ldap = is_enabled(UserSource::Ldap);
     let with_sql = is_enabled(UserSource::Sql);
-    let users = identity.passwd_file.as_ref();
+
     [
-        ("identity.passwd_file", users.filter(|_| is_enabled(UserSource::PasswdFile))),
+        (
+            "identity.passwd_file",
+            if is_enabled(UserSource::PasswdFile) { identity.passwd_file.as_ref() } else { None },
+        ),
         ("ldap.ca_file", uses_tls(settings).then_some(&ldap.ca_file)),
-        ("ldap.password_file", ldap.password_file.as_ref().filter(|_| with_ldap)),
-        ("sql.ca_file", sql.ca_file.as_ref().filter(|_| with_sql)),
-        ("sql.password_file", sql.password_file.as_ref().filter(|_| with_sql)),
+        ("ldap.password_file", if with_ldap { ldap.password_file.as_ref() } else { None }),
+        ("sql.ca_file", if with_sql { sql.ca_file.as_ref() } else { None }),
+        ("sql.password_file", if with_sql { sql.password_file.as_ref() } else { None }),
     ]
 }
 

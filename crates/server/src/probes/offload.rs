@@ -14,9 +14,8 @@ impl Probes {
         let settings = &self.settings;
         let known = self.known.get();
         let Some(location) = &self.offload else {
-            let stores = settings.server.roles.contains(&Role::Storage);
-            return options::offload::check_configured(settings, known.as_deref().filter(|_| stores))
-                .map(|()| Vec::new());
+            let known = if settings.server.roles.contains(&Role::Storage) { known.as_deref() } else { None };
+            return options::offload::check_configured(settings, known).map(|()| Vec::new());
         };
         let line = |text: &dyn std::fmt::Display| format!("offload destination {location}: {text}");
         let cluster = known.as_ref().map_or(ClusterId([0; 16]), |known| known.cluster);

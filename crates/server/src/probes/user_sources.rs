@@ -78,22 +78,16 @@ fn lookup_problems(settings: &Settings) -> Vec<String> {
 }
 
 /// Normalizes a name and appends the default domain, as a login does.
-///
-/// # Errors
-///
-/// Fails if the name is invalid.
 pub fn qualified(settings: &Settings, name: &str) -> Result<Address, Failure> {
-    let domain = options::logins::default_domain(settings).filter(|_| !name.contains('@'));
-    let name = domain.map_or_else(|| name.to_owned(), |domain| format!("{name}@{domain}"));
+    let name = match options::logins::default_domain(settings) {
+        Some(domain) if !name.contains('@') => format!("{name}@{domain}"),
+        _ => name.to_owned(),
+    };
     Address::prepared(&name)
         .ok_or_else(|| Failure::new(Exit::Usage, format!("{name:?} is not a valid user name")))
 }
 
 /// Connects to the sources that the settings name, and returns the response of each.
-///
-/// # Errors
-///
-/// Fails if their settings are invalid.
 pub async fn query_sources(settings: &Settings, query: &IdentityQuery) -> Result<Responses, Failure> {
     match user_sources::sources(settings)? {
         Some(sources) => Ok(sources.answers(query).await),

@@ -20,9 +20,6 @@ impl Group<MailMachine> {
     }
 
     /// Returns the position of an applied entry, or of the last purged one if that is later.
-    ///
-    /// # Errors
-    /// [`Error::Log`].
     pub async fn position_from(&self, index: u64) -> Result<LogPosition> {
         let log = self.log.clone();
         Ok(self.machine.blocking.run(move || position_from(&log, LogIndex(index))).await??)
@@ -40,9 +37,6 @@ impl Group<MailMachine> {
     }
 
     /// As [`applied_after`](Self::applied_after), but up to the end of the log, which may not be committed.
-    ///
-    /// # Errors
-    /// Likewise.
     pub async fn logged_after(&self, after: LogPosition, bytes_max: usize) -> Result<Option<MailEntries>> {
         let end = self.status().last_index.map_or(0, |last| last + 1);
         self.entries_between(after, end, bytes_max).await

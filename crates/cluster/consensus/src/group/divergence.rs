@@ -20,7 +20,7 @@ pub(crate) struct LeaderClaim<'a> {
     pub(crate) lineage: &'a Lineage,
     /// Entries of its log.
     pub(crate) positions: &'a [LogPosition],
-    /// Whether it has committed an entry of its own term, which shows that a quorum shares its history.
+    /// Whether the sender has committed an entry of its own term, which shows that a quorum shares its history.
     pub(crate) has_quorum: bool,
 }
 
@@ -28,7 +28,7 @@ impl<M: Machine> Group<M> {
     /// Returns what [`check_history`](Self::check_history) needs, once a quorum has confirmed this leader.
     ///
     /// # Errors
-    /// Those of [`read_barrier`](Self::read_barrier).
+    /// As [`read_barrier`](Self::read_barrier).
     pub async fn confirmed_history(&self) -> Result<Bytes> {
         self.read_barrier().await?;
         let term = self.machine.applier.last().map_or(0, |last| last.leader_id.term);
@@ -110,9 +110,10 @@ impl<M: Machine> Group<M> {
         if let Some(committed) = contradicted(committed, positions) {
             return Ok(Some(Divergence::Committed { at: committed }));
         }
-        let acknowledged = lineage.acknowledged;
-        let forgotten = acknowledged.filter(|_| acknowledged > last_index);
-        Ok(forgotten.map(|index| Divergence::Forgot { index }))
+        Ok(lineage
+            .acknowledged
+            .filter(|index| Some(*index) > last_index)
+            .map(|index| Divergence::Forgot { index }))
     }
 }
 

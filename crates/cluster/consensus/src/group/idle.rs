@@ -174,8 +174,12 @@ impl<M: Machine> Monitored for Group<M> {
     fn check_leader(&self, observed: &Observation, absent: &dyn Fn(&NodeId) -> bool, waits_for_disks: bool) {
         self.update_heartbeats(waits_for_disks || self.has_quorum_contact());
         let now = Instant::now();
-        let quiesce_point = observed.quiesce_point().filter(|_| observed.is_complete(self.replica));
-        let quiesce_point = quiesce_point.filter(|_| !observed.others.iter().any(absent));
+        let quiesce_point = match observed.quiesce_point() {
+            Some(point) if observed.is_complete(self.replica) && !observed.others.iter().any(absent) => {
+                Some(point)
+            }
+            _ => None,
+        };
         self.update_quiescence(|quiescence| match (quiescence.offered(), quiesce_point) {
             (Some(offered), Some(quiesce_point)) if offered == quiesce_point => {}
             (Some(_), _) => quiescence.withdraw(now),

@@ -18,9 +18,9 @@ use crate::wire;
 /// called, because its metrics lag behind. No real term is 0.
 #[derive(Debug, Default)]
 pub(super) struct Yielded {
-    /// It requested a leadership transfer, after which voters ignore the leases that they granted.
+    /// The replica requested a leadership transfer, after which voters ignore the leases that they granted.
     leadership: AtomicU64,
-    /// It changed the voters, so it may no longer be the only one.
+    /// The replica changed the voters, so it may no longer be the only one.
     sole_vote: AtomicU64,
 }
 

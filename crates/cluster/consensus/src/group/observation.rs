@@ -47,11 +47,10 @@ const LAG_MAX: u64 = 256;
 impl Observation {
     /// Returns the state that all members must share for the group to quiesce now.
     pub(crate) fn quiesce_point(&self) -> Option<QuiescePoint> {
-        Some(QuiescePoint {
-            term: self.term,
-            leader: self.leader.filter(|_| self.is_running)?,
-            last_index: self.settled?,
-        })
+        if !self.is_running {
+            return None;
+        }
+        Some(QuiescePoint { term: self.term, leader: self.leader?, last_index: self.settled? })
     }
 
     /// Returns whether every other member has replicated the leader's whole log.
@@ -136,9 +135,13 @@ fn observe(metrics: &RaftMetrics<TypeConfig>, this: ReplicaId, before: Option<&O
         members: membership.nodes().map(|(replica, host)| (*replica, host.node)).collect(),
         voters: membership.voter_ids().collect(),
         others: others.map(|(_, host)| host.node).collect(),
-        settled: last.filter(|_| settled),
+        settled: if settled { last } else { None },
         behind: behind.collect(),
         quorums: membership.get_joint_config().clone(),
-        leader_range: last.filter(|_| leads).map(|last| LeaderRange { since: since.unwrap_or(last), last }),
+        leader_range: if leads {
+            last.map(|last| LeaderRange { since: since.unwrap_or(last), last })
+        } else {
+            None
+        },
     }
 }

@@ -33,18 +33,15 @@ pub struct SubjectChunk {
     pub rows: Vec<(Bytes, Bytes)>,
     /// Whether this is the last chunk.
     pub is_last: bool,
-    /// Whether it has only rows that have changed.
+    /// Whether the chunk has only rows that have changed.
     pub amends: bool,
-    /// The keys of those that have been deleted, ascending.
+    /// The keys of the rows that have been deleted, ascending.
     pub removed: Vec<Bytes>,
 }
 
 impl<M: Machine> Group<M> {
     /// Runs a query on the rows of the header and of one subject, both as of the same boundary between two batches of
     /// entries. Call [`Group::read_barrier`] first for a linearizable read.
-    ///
-    /// # Errors
-    /// [`Error::Tables`].
     pub async fn read_with_header<T, F>(&self, subject: Subject, cost: CallCost, query: F) -> Result<T>
     where
         T: Send + 'static,
@@ -54,9 +51,6 @@ impl<M: Machine> Group<M> {
     }
 
     /// Like [`read_with_header`](Self::read_with_header), but blocks the calling thread.
-    ///
-    /// # Errors
-    /// [`Error::Tables`].
     pub fn read_blocking<T, F>(&self, subject: &Subject, query: F) -> Result<T>
     where
         F: FnOnce(&SubjectRows<'_>, &SubjectRows<'_>) -> T,
@@ -67,9 +61,6 @@ impl<M: Machine> Group<M> {
 
     /// Returns up to about `bytes_max` bytes of a subject's rows after the key `after`. Chunks with the same
     /// last-modified index belong to the same state of the subject.
-    ///
-    /// # Errors
-    /// [`Error::Tables`].
     pub async fn subject_chunk(
         &self,
         subject: Subject,
@@ -84,9 +75,6 @@ impl<M: Machine> Group<M> {
     }
 
     /// Like [`subject_chunk`](Self::subject_chunk), but returns only what has changed since the follower's last read, if that is known.
-    ///
-    /// # Errors
-    /// [`Error::Tables`].
     pub async fn changed_chunk(
         &self,
         subject: Subject,
@@ -106,9 +94,6 @@ impl<M: Machine> Group<M> {
 
     /// Runs a query on a subject's last-modified index, its rows, and the keys that have changed since the follower's last read, if
     /// those are known. From then on, the replica notes the subject's changes.
-    ///
-    /// # Errors
-    /// [`Error::Tables`].
     pub async fn read_changes<T, F>(&self, subject: Subject, follower: Follower, query: F) -> Result<T>
     where
         T: Send + 'static,
@@ -141,9 +126,6 @@ impl<M: Machine> Group<M> {
     /// Returns the subjects selected by `wanted`, excluding the header, each with its last-modified index and the
     /// result of a query on its rows. Each subject is read consistently, but not all at the same point in time: a
     /// single view over all of them could block entries and other queries for too long.
-    ///
-    /// # Errors
-    /// [`Error::Tables`].
     pub async fn subjects_where<T, W, Q>(&self, wanted: W, query: Q) -> Result<Vec<(Subject, u64, T)>>
     where
         T: Send + 'static,

@@ -18,9 +18,6 @@ pub struct StableRows {
 
 impl<M: Machine> Group<M> {
     /// Returns the position of the rows, or `None` while a snapshot is replacing them or nothing has been applied.
-    ///
-    /// # Errors
-    /// [`crate::Error::Tables`].
     pub async fn stable_rows(&self) -> Result<Option<StableRows>> {
         let snapshot = self.machine.snapshots.position();
         let snapshot = snapshot.as_ref().map(wire::position);

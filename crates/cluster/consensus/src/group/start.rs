@@ -53,9 +53,9 @@ pub(crate) struct SharedContext {
 
 /// What a replica learns from its persisted state at startup.
 struct StartupState {
-    /// It may have granted a lease before the restart. openraft assumes one too, but leaves no margin for clock drift.
+    /// The replica may have granted a lease before the restart. openraft assumes one too, but leaves no margin for clock drift.
     may_have_granted_lease: bool,
-    /// It is the only voter, so it need not wait for an election timeout.
+    /// The replica is the only voter, so it need not wait for an election timeout.
     is_sole_voter: bool,
 }
 

@@ -26,7 +26,7 @@ impl<M: Machine> Group<M> {
             () = self.replace_damaged_snapshots() => None,
         };
         // A requested stop also shows in the status, which may be observed first.
-        cause.filter(|_| !self.stop.is_cancelled())
+        if self.stop.is_cancelled() { None } else { cause }
     }
 
     /// Awaits a future until the replica is asked to stop.

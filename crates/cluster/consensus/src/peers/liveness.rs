@@ -28,9 +28,9 @@ pub(super) struct Peer {
     silent: u32,
     /// Whether the last ping failed to reach it.
     is_unreachable: bool,
-    /// Whether it declines leadership.
+    /// Whether the peer declines leadership.
     declines: bool,
-    /// Whether its disk is slow or hung.
+    /// Whether the peer's disk is slow or hung.
     is_disk_slow: bool,
     /// The digest of the list that it agreed to.
     pub(super) agreed: Option<u64>,
@@ -100,7 +100,8 @@ impl LivenessTable {
 
     /// Returns whether a node's disk is slow, or `None` unless it is a live peer.
     pub(super) fn is_disk_slow(&self, node: NodeId) -> Option<bool> {
-        self.nodes.get(&node).filter(|_| !self.is_dead(node)).map(|peer| peer.is_disk_slow)
+        let peer = self.nodes.get(&node)?;
+        if self.is_dead(node) { None } else { Some(peer.is_disk_slow) }
     }
 
     /// Records the result of a ping.

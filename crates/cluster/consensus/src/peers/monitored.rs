@@ -20,14 +20,14 @@ pub(crate) trait Monitored: Send + Sync + 'static {
     /// Returns its current state.
     fn observe(&self) -> Arc<Observation>;
 
-    /// Records whether it is the leader, and returns whether it has just become so.
+    /// Records whether the replica is the leader, and returns whether it has just become so.
     fn record_role(&self, observed: &Observation) -> bool;
 
     /// Offers to quiesce the group once it is idle and fully replicated, and wakes it when that no longer holds. While it
     /// `waits_for_disks`, missing acknowledgements do not mean a partition, and another leader would fare no better.
     fn check_leader(&self, observed: &Observation, absent: &dyn Fn(&NodeId) -> bool, waits_for_disks: bool);
 
-    /// Cuts it off from its group, or reconnects it; see [`crate::fence`].
+    /// Cuts the replica off from its group, or reconnects it; see [`crate::fence`].
     fn set_fenced(&self, is_fenced: bool);
 
     /// Resumes ticking on a replica that is no longer the leader.

@@ -38,7 +38,7 @@ struct Running {
     subject: Subject,
     section: Section,
     cutter: Cutter,
-    /// Its parts in the previous snapshot that may stay where they are, by length and checksum.
+    /// The subject's parts in the previous snapshot that may stay where they are, by length and checksum.
     reusable: BTreeMap<(usize, u32), Part>,
 }
 
@@ -62,7 +62,8 @@ impl SnapshotBuild {
         let (state, index, rows) = tables.capture_header()?;
         tables.sync()?;
         // Only after the header: a snapshot that is installed in between is then the base, and not one that it replaced.
-        let previous = store.current().filter(|_| !store.is_damaged());
+        let current = store.current();
+        let previous = if store.is_damaged() { None } else { current };
         let mut changed = changed_since(&tables, previous.as_deref())?;
         let base = match previous.map(|stored| Base::open(&store, stored, &changed)).transpose() {
             Err(error @ SnapshotError::Damaged { .. }) => {
@@ -145,7 +146,9 @@ impl SnapshotBuild {
                 return Ok(None);
             }
             // The previous snapshot captured this change already.
-            Some(_) => drop(self.changed.pop()),
+            Some(_) => {
+                self.changed.pop();
+            }
             None => {}
         }
         Ok(Some((subject, section)))

@@ -28,7 +28,7 @@ pub enum SnapshotError {
     UnknownVersion {
         /// The file.
         file: String,
-        /// Its version.
+        /// The snapshot's format version.
         version: u32,
     },
     /// A table operation failed.

@@ -27,7 +27,7 @@ struct PartReceiver {
     writer: SnapshotWriter,
     /// The section that is being received; `None` after the last.
     current: Option<(Subject, Section)>,
-    /// How many of its parts have arrived and have their local location.
+    /// How many of the section's parts have arrived and have their local location.
     received: usize,
     partial: Vec<u8>,
 }

@@ -58,7 +58,7 @@ pub(crate) struct Part {
 
 /// The extent of one encoded field of a manifest.
 pub(super) struct FieldPrefix {
-    /// Where its value starts, if it is a section.
+    /// Where the field's value starts, if it is a section.
     pub(super) section_start: Option<usize>,
     pub(super) end: usize,
 }

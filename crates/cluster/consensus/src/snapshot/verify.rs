@@ -46,7 +46,7 @@ impl ReplicaSnapshot {
         self.0.mark_damaged();
     }
 
-    /// Returns whether it is known to be damaged, and has not been replaced yet.
+    /// Returns whether the snapshot is known to be damaged, and has not been replaced yet.
     #[must_use]
     pub fn is_damaged(&self) -> bool {
         self.0.is_damaged()
@@ -90,9 +90,6 @@ impl SnapshotCheck {
 }
 
 /// Checks that a stopped replica could rebuild its tables: its snapshot is intact, and its log continues that. Blocks.
-///
-/// # Errors
-/// Says why it could not.
 pub fn verify_snapshot(
     disk: Arc<dyn Disk>,
     log: &Log,

@@ -77,9 +77,6 @@ impl<'a> SubjectRows<'a> {
     }
 
     /// Returns the value at `key`.
-    ///
-    /// # Errors
-    /// Those of the engine.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, KvError> {
         let key = self.key(key);
         match self.layered(|layers| layers.lookup(&key)) {
@@ -91,9 +88,6 @@ impl<'a> SubjectRows<'a> {
     }
 
     /// Calls `visit` with each row from `start` to `end`, ascending, until it returns `false`.
-    ///
-    /// # Errors
-    /// Those of the engine.
     pub fn scan(
         &self,
         start: Bound<&[u8]>,

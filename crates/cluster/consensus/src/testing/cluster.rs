@@ -235,7 +235,7 @@ impl Node {
         }
     }
 
-    /// Returns whether its replica is the confirmed leader.
+    /// Returns whether the node's replica is the confirmed leader.
     async fn leads(&self) -> bool {
         match self.groups.get(GROUP) {
             Ok(group) => group.status().role == Role::Leader && group.read_barrier().await.is_ok(),

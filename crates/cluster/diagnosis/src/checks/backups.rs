@@ -161,7 +161,10 @@ fn what_waits(state: &BackupState) -> String {
 
 fn predecessor(state: &BackupState) -> Option<Problem> {
     const IF_NEW: &str = "If this cluster replaces no lost one, run `facteur backup catch-up --give-up`.";
-    let (cause, fix) = match state.predecessor.filter(|_| state.restores.is_empty())? {
+    if !state.restores.is_empty() {
+        return None;
+    }
+    let (cause, fix) = match state.predecessor? {
         PredecessorCluster::Unknown => (
             "has yet to read its backup",
             Fix::new(format!("Make the backup destination work. {IF_NEW}"), "facteur config check --connect"),

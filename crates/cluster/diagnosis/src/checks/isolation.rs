@@ -42,10 +42,9 @@ pub(super) fn locked_out(cluster: &Diagnosis) -> Option<(&ProcessReport, &str)> 
     let nodes = cluster.state.topology.nodes.values();
     let others = nodes.filter(|node| node.state != NodeState::Lost).count().saturating_sub(1);
     cluster.processes.iter().find_map(|process| {
-        let causes = process.absences.iter().filter_map(|absence| absence.handshake.as_deref());
-        let causes: Vec<&str> = causes.collect();
-        let cause = causes.first().filter(|_| others > 1 && causes.len() == others)?;
-        Some((process, *cause))
+        let causes: Vec<&str> =
+            process.absences.iter().filter_map(|absence| absence.handshake.as_deref()).collect();
+        if others > 1 && causes.len() == others { Some((process, *causes.first()?)) } else { None }
     })
 }
 

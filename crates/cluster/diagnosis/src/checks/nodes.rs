@@ -108,7 +108,7 @@ fn replace_disk(cluster: &Diagnosis, lost: NodeId) -> Fix {
     let mut groups = cluster.state.topology.replicas_on(lost);
     // Once another node has the name, the volume is that node's.
     let is_name_free = cluster.state.topology.node_named(&cluster.state.name(lost)).is_none();
-    let pod = cluster.node_process(lost).pod.filter(|_| is_name_free).map(|pod| word(&pod));
+    let pod = if is_name_free { cluster.node_process(lost).pod.map(|pod| word(&pod)) } else { None };
     if groups.any(|(group, _)| cluster.state.destinations(group).next().is_some()) {
         Fix::new("Its replicas are rebuilt on other nodes automatically.", "facteur layout watch")
     } else {

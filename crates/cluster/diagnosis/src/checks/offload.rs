@@ -25,10 +25,13 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     let claim = &cluster.state.topology.bucket_claim;
     let is_begun = claim.phase == topology::OffloadPhase::Offloading
         && cluster.running().any(|process| process.offload.is_some());
+    if !is_begun {
+        return failing.collect();
+    }
     let lacks = |process: &&ProcessReport| {
         process.has_role("storage") && process.offload.is_none() && !fails_its_test(process)
     };
-    let unset = cluster.running().filter(|_| is_begun).filter(lacks).map(|process| {
+    let unset = cluster.running().filter(lacks).map(|process| {
         let text = format!("{} has no `offload.destination`, unlike other storage nodes", process.name);
         let fix = Process::from(process).restart("Give it their `[offload]` settings, and restart it.");
         Problem::new(Check::Offload, &text, fix)

@@ -20,7 +20,7 @@ const GROUP_BYTES_MIN: u64 = 1 << 30;
 const ROOMY: Share = Share::percent(75);
 /// A longer pause of the layout has probably been forgotten.
 const PAUSE_TIME_MAX: Duration = Duration::from_hours(24);
-/// Its fix is a command that changes nothing, because the cluster is already at work.
+/// The fix of a problem that the cluster is already working on. The command changes nothing.
 const WATCH: &str = "facteur layout watch";
 
 pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {

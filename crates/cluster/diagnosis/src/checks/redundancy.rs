@@ -29,10 +29,17 @@ pub(super) fn missing_voters(cluster: &Diagnosis) -> Vec<Problem> {
     let state = &cluster.state;
     let topology = &cluster.state.topology;
     let wanted = usize::try_from(topology.voters).unwrap_or(usize::MAX);
-    let fewer = topology.groups.iter().filter(|(_, group)| group.current_voters().len() < wanted);
-    let fewer: Vec<GroupId> = fewer.map(|(id, _)| *id).collect();
     // A single-node server is not expected to have more voters.
-    let Some(which) = format_groups(&fewer).filter(|_| topology.primary_nodes().count() > 1) else {
+    if topology.primary_nodes().count() <= 1 {
+        return Vec::new();
+    }
+    let fewer: Vec<GroupId> = topology
+        .groups
+        .iter()
+        .filter(|(_, group)| group.current_voters().len() < wanted)
+        .map(|(id, _)| *id)
+        .collect();
+    let Some(which) = format_groups(&fewer) else {
         return Vec::new();
     };
     let usable = topology.primary_nodes().filter(|node| state.is_usable(*node)).count();

@@ -35,11 +35,11 @@ enum Step {
 /// Where a group stands after its steps of one round.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Progress {
-    /// Its members are those of the topology.
+    /// The group's members are those of the topology.
     Agrees,
     /// The next round takes its next step.
     Continues,
-    /// It takes no step, for this reason.
+    /// The group takes no step, for this reason.
     Waits(&'static str),
 }
 
@@ -47,9 +47,9 @@ pub(super) enum Progress {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Prospect {
     Stays,
-    /// It is being decommissioned, or is not in the primary site.
+    /// The node is being decommissioned, or is not in the primary site.
     Leaves,
-    /// It is lost, or has been unreachable for too long.
+    /// The node is lost, or has been unreachable for too long.
     Gone,
 }
 
@@ -163,7 +163,9 @@ fn next_step(
     let mut wanted = group.voters();
     let is_member = |replica: &ReplicaId| view.members.iter().any(|member| member.replica == replica.0);
     let absent_standby = group.standbys.iter().find(|(replica, _)| !is_member(replica));
-    if let Some((replica, node)) = absent_standby.filter(|_| !view.changing) {
+    if let Some((replica, node)) = absent_standby
+        && !view.changing
+    {
         return Step::AddLearner(*replica, *node);
     }
     if let Some(change) = group.change.filter(|change| !change.abandoned) {

@@ -156,7 +156,8 @@ impl Controller {
     /// Returns whether a group is being split, or may have to be.
     pub(super) fn has_splits_ahead(&self, topology: &Topology, observed: &NodeLiveness) -> bool {
         let planner = SplitPlanner::new(topology, observed);
-        let limit = planner.limit(self.options.group_bytes_max).filter(|_| topology.next_group().is_some());
+        let limit =
+            if topology.next_group().is_some() { planner.limit(self.options.group_bytes_max) } else { None };
         !topology.layout.splits.is_empty()
             || limit.is_some_and(|limit| !planner.is_measured() || !planner.due(limit).is_empty())
     }

@@ -10,16 +10,16 @@ use super::Controller;
 #[must_use]
 pub(super) enum Submitted {
     Committed,
-    /// It is already done, or will be planned again. That is no failure.
+    /// The command is already done, or will be planned again. That is no failure.
     Rejected(Objection),
 }
 
 /// Why a command was not committed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Objection {
-    /// What it was decided on does not hold any more.
+    /// What the command was decided on does not hold any more.
     Outdated,
-    /// It would not pass as an administrator's command, for this reason.
+    /// The command would not pass as an administrator's command, for this reason.
     Unsafe(String),
     /// The topology has rejected it.
     Invalid(Rejection),

@@ -72,7 +72,9 @@ impl Replicas {
         let mut outcome = Ok(());
         for (replica, group) in persisted.leaving.clone() {
             match self.remove(group, replica).await {
-                Ok(()) => drop(persisted.leaving.remove(&replica)),
+                Ok(()) => {
+                    persisted.leaving.remove(&replica);
+                }
                 Err(error) => outcome = outcome.and(Err(error)),
             }
         }

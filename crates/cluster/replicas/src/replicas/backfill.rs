@@ -118,7 +118,7 @@ impl Backfills {
 
     fn publish(&self, group: GroupId, fill: &Backfill) {
         let is_complete = fill.missing.is_empty() || fill.failed_passes >= FAILED_PASSES_MAX;
-        let complete_index = fill.filled().checked.filter(|_| is_complete);
+        let complete_index = if is_complete { fill.filled().checked } else { None };
         let seen = BackfillResult {
             replica: fill.replica,
             lacking: fill.missing.len() + fill.lost.len(),
@@ -289,10 +289,12 @@ impl Replicas {
     async fn count_for_voter(self, group: Arc<Group<MailMachine>>) -> Result<(), StoreError> {
         let fill = self.inner.fills.of(group.id());
         // A running backfill updates the count itself.
-        let Some(mut fill) = fill.try_lock().ok().filter(|_| group.votes()) else {
-            return Ok(());
-        };
-        self.count(&group, &mut fill).await
+        if let Ok(mut fill) = fill.try_lock()
+            && group.votes()
+        {
+            self.count(&group, &mut fill).await?;
+        }
+        Ok(())
     }
 
     async fn fetch_for_voter(self, group: Arc<Group<MailMachine>>) -> Result<(), StoreError> {

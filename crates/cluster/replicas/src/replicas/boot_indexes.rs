@@ -22,9 +22,6 @@ struct Saved {
 
 impl Replicas {
     /// Returns the `ends` of the first process whose clock was unproven `since` this time.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub async fn boot_indexes(
         &self,
         since: Timestamp,

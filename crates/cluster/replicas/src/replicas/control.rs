@@ -16,7 +16,7 @@ use super::any_group::AnyGroup;
 
 /// How long a replica waits to apply committed entries before it reports its progress.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long it fetches content before it reports what is still missing.
+/// How long a replica fetches content before it reports what is still missing.
 const FETCH_TIME_MAX: Duration = Duration::from_secs(5);
 
 impl Replicas {
@@ -47,7 +47,7 @@ impl Replicas {
         let lacking = self.inner.fills.lacking(group, replica)?;
         // A lagging voter has not seen entries that may reference more blobs.
         let is_known = lacking > 0 || !self.is_catching_up(group);
-        u64::try_from(lacking).ok().filter(|_| is_known)
+        if is_known { u64::try_from(lacking).ok() } else { None }
     }
 
     /// Fails unless every learner among these voters is complete, and a quorum of all. Once a change has begun, the group

@@ -71,7 +71,9 @@ impl Replicas {
         let mut released = BTreeSet::new();
         for (replica, group, reason) in checks.buffer_unordered(CHECKS_MAX).collect::<Vec<_>>().await {
             match reason {
-                Ok(None) => drop(released.insert(replica)),
+                Ok(None) => {
+                    released.insert(replica);
+                }
                 Ok(Some(reason)) => tracing::debug!(
                     group = group.0,
                     replica = replica.0,

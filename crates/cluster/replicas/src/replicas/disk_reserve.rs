@@ -43,10 +43,14 @@ impl Replicas {
             return 0;
         }
         let content = &self.inner.content;
-        let tables = DiskPath::new("tables").ok().filter(|_| content.reserves().are_several());
-        let tables = tables.and_then(|path| content.reserves().space(&*self.inner.disk, &path).ok());
-        let room =
-            tables.map_or(u64::MAX, |space| space.spare_bytes().saturating_mul(BODY_BYTES_PER_TABLE_BYTE));
+        let room = if content.reserves().are_several()
+            && let Ok(tables) = DiskPath::new("tables")
+            && let Ok(space) = content.reserves().space(&*self.inner.disk, &tables)
+        {
+            space.spare_bytes().saturating_mul(BODY_BYTES_PER_TABLE_BYTE)
+        } else {
+            u64::MAX
+        };
         content.spare_bytes().min(room)
     }
 

@@ -64,11 +64,11 @@ pub(super) struct Fence {
 #[derive(Default)]
 struct State {
     contradiction: Option<Contradiction>,
-    /// Whether it lasts only as long as this process.
+    /// Whether the contradiction lasts only as long as this process.
     is_provisional: bool,
     /// Positions in the backup that the local replicas are not yet known to have.
     unconfirmed: BTreeMap<GroupId, LogPosition>,
-    /// Until when they hold back the other groups; set by the first request that waits.
+    /// Until when the unconfirmed positions hold back the other groups; set by the first request that waits.
     hold_until: Option<Instant>,
 }
 
@@ -120,9 +120,6 @@ impl Fence {
 }
 
 /// Reads the contradiction that the node has recorded, if any. Blocks.
-///
-/// # Errors
-/// When the file is corrupt or the disk fails.
 pub fn recorded_contradiction(disk: &dyn Disk) -> Result<Option<Contradiction>, StartError> {
     let saved: Saved = FILE.read_message(disk)?.unwrap_or_default();
     let superseded = saved.superseded_by.map(|number| Contradiction::Superseded(Takeover(number)));
@@ -132,9 +129,6 @@ pub fn recorded_contradiction(disk: &dyn Disk) -> Result<Option<Contradiction>, 
 
 /// Lets a stopped node start although its backup is ahead, and has it claim the backup. Replaces the recorded contradiction. Returns
 /// `false` if its cluster cannot record a claim. Blocks.
-///
-/// # Errors
-/// Disk errors.
 pub fn overrule_rollback(disk: &dyn Disk) -> Result<bool, StartError> {
     let Some(known) =
         super::persisted_topology(disk)?.filter(|known| known.feature_level >= FeatureLevel::BACKUP_FORKS)
@@ -327,9 +321,6 @@ impl Replicas {
     }
 
     /// Replaces the record that keeps this node from starting.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub(super) async fn record_contradiction(
         &self,
         contradiction: Option<Contradiction>,

@@ -11,9 +11,9 @@ use super::{Replicas, TOPOLOGY};
 /// The reasons for which this node declines leadership.
 #[derive(Default)]
 pub(super) struct StepDownReasons {
-    /// It is shutting down.
+    /// The node is shutting down.
     stopping: AtomicBool,
-    /// Its disk has reached the reserve.
+    /// The node's disk has reached the reserve.
     pub(super) disk_at_reserve: AtomicBool,
 }
 

@@ -71,9 +71,6 @@ type LogTails = BTreeMap<(Takeover, GroupId), LogTail>;
 
 impl Replicas {
     /// Returns the tails that this node has kept.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn log_tails(&self) -> BoxFuture<'_, Result<LogTails, StartError>> {
         Box::pin(async move {
             let tails = self.read_tails().await?.tails.into_iter();
@@ -82,9 +79,6 @@ impl Replicas {
     }
 
     /// Records that the current takeover has discarded mail in these groups.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub async fn record_discards(&self, groups: &[GroupId]) -> Result<(), StartError> {
         let mut saved = self.read_tails().await?;
         for tail in saved.tails.iter_mut().filter(|tail| tail.takeover == self.takeover().0) {
@@ -102,9 +96,6 @@ impl Replicas {
     }
 
     /// Returns the heads of the current history.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub async fn log_heads(&self) -> Result<BTreeMap<GroupId, LogTail>, StartError> {
         let heads = self.read_saved(HEADS_FILE).await?.tails.into_iter();
         let current = heads.filter(|head| head.takeover == self.takeover().0);
@@ -112,9 +103,6 @@ impl Replicas {
     }
 
     /// Keeps the heads of the logs that ended at `starts` when this process began, and forgets all others. An earlier start's head stays.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub async fn keep_log_heads(&self, starts: &BTreeMap<GroupId, u64>) -> Result<(), StartError> {
         let before = self.read_saved(HEADS_FILE).await?;
         let takeover = self.takeover().0;

@@ -25,9 +25,6 @@ pub fn check_membership(
 }
 
 /// Reads the persisted topology, if any. Blocks.
-///
-/// # Errors
-/// When it is corrupt or the disk fails.
 pub fn persisted_topology(disk: &dyn Disk) -> Result<Option<Topology>, StartError> {
     read_persisted(disk)
 }

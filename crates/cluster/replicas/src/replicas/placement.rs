@@ -15,7 +15,7 @@ pub struct PlacementEpoch(pub u64);
 /// A storage node's name and address.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NodeAddress {
-    /// Its name, as in its certificate.
+    /// The node's name, as in its certificate.
     pub name: String,
     /// `host:port`; empty for a standalone process.
     pub address: String,
@@ -138,7 +138,7 @@ impl Placement {
                 standbys: Default::default(),
                 filling: Default::default(),
                 incoming: Default::default(),
-                founder: group.founder.filter(|_| !begun),
+                founder: if begun { None } else { group.founder },
                 change: None,
             };
             (*id, group)

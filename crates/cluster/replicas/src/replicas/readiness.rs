@@ -46,7 +46,7 @@ pub struct Readiness {
 enum Progress {
     Leaderless,
     Unknown,
-    /// It must reach this index, which was the end of the leader's log at that instant.
+    /// The voter must reach this index, which was the end of the leader's log at that instant.
     Behind(u64, Instant),
     CaughtUp,
 }
@@ -113,11 +113,17 @@ impl Replicas {
             let is_current = placed.replicas.len() == 1 || progress == Progress::CaughtUp;
             match group {
                 // The leader only promotes a new replica once it has caught up.
-                _ if added == Some(replica) => drop(voters.insert(*id, Progress::CaughtUp)),
+                _ if added == Some(replica) => {
+                    voters.insert(*id, Progress::CaughtUp);
+                }
                 // A departing replica stops hearing from the leader before the topology records its removal.
                 None if removed == Some(replica) => {}
-                None => drop(voters.insert(*id, Progress::Leaderless)),
-                Some(_) if is_current => drop(voters.insert(*id, Progress::CaughtUp)),
+                None => {
+                    voters.insert(*id, Progress::Leaderless);
+                }
+                Some(_) if is_current => {
+                    voters.insert(*id, Progress::CaughtUp);
+                }
                 Some(group) => pending.push((*id, group, progress)),
             }
         }
@@ -153,7 +159,7 @@ impl Replicas {
     async fn leader_log_end(&self, id: GroupId, group: &AnyGroup) -> Option<u64> {
         let leader = self.control_of(group.status().leader?.node?)?;
         let view = super::report::within(leader.group_status(id)).await.ok()?;
-        view.committed_index.filter(|_| view.leads)
+        if view.leads { view.committed_index } else { None }
     }
 }
 
@@ -175,7 +181,7 @@ fn awaited(topology: &Topology, this: NodeId, is_new: bool) -> Readiness {
     let is_new = is_new || is_successor || !topology.groups.values().any(votes_in);
     let is_filled_here = |id: &GroupId| topology.groups.get(id).is_some_and(|group| group.on(this).is_some());
     Readiness {
-        joining: missing.iter().copied().filter(|_| is_new).collect(),
+        joining: if is_new { missing.iter().copied().collect() } else { BTreeSet::new() },
         repairing: missing.into_iter().filter(is_filled_here).collect(),
         ..Readiness::default()
     }

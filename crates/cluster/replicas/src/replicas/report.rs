@@ -33,9 +33,9 @@ pub struct Reporter {
 /// The liveness of a node.
 #[derive(Clone, Copy)]
 struct NodeHealth {
-    /// The time of its last response, or of the first probe if it never responded.
+    /// The time of the node's last response, or of the first probe if it never responded.
     at: Instant,
-    /// Whether it responded to the last probe.
+    /// Whether the node responded to the last probe.
     answers: bool,
 }
 

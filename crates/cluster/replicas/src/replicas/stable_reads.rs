@@ -28,10 +28,11 @@ impl Replicas {
         &self,
         group: &Arc<Group<MailMachine>>,
     ) -> Result<StableRows, StoreError> {
-        let stable = group.stable_rows().await;
-        let stable = stable.map_err(|error| self.store_error(&error))?;
-        let is_same = Arc::ptr_eq(group, &self.group(group.id())?);
-        stable.filter(|_| is_same).ok_or_else(catching_up)
+        let stable = group.stable_rows().await.map_err(|error| self.store_error(&error))?;
+        if !Arc::ptr_eq(group, &self.group(group.id())?) {
+            return Err(catching_up());
+        }
+        stable.ok_or_else(catching_up)
     }
 
     /// Lists the accounts changed after a log index, or all. `stable` is the last known position of the rows, and is

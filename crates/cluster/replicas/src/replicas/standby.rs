@@ -66,7 +66,9 @@ impl Replicas {
         loop {
             tokio::select! {
                 biased;
-                Some(id) = steps.next() => drop(busy.remove(&id)),
+                Some(id) = steps.next() => {
+                    busy.remove(&id);
+                }
                 Some(polled) = polls.next() => for Polled { id, group, target } in polled {
                     target.into_iter().for_each(|target| targets.add(id, target));
                     if busy.insert(id) {
@@ -143,7 +145,7 @@ impl Replicas {
             AnyGroup::Topology(_) => group.status().applied.map(|applied| applied.index),
             AnyGroup::Mail(_) => {
                 let filled = self.fill(id).await?;
-                filled.checked.filter(|_| filled.missing == 0)
+                if filled.missing == 0 { filled.checked } else { None }
             }
         };
         let complete = group.synced_up_to(complete);
@@ -168,8 +170,10 @@ impl Replicas {
             if let Some(node) = status.members.get(&poll.standby) {
                 self.note_contact(*node);
             }
-            let last_index = status.last_index.filter(|_| group.replica() == poll.voter)?;
-            Some(LogEnd { group: poll.group, voter: poll.voter, last_index })
+            if group.replica() != poll.voter {
+                return None;
+            }
+            Some(LogEnd { group: poll.group, voter: poll.voter, last_index: status.last_index? })
         };
         polls.into_iter().filter_map(answer).collect()
     }

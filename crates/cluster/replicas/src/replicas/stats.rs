@@ -1,6 +1,7 @@
 //! Replica statistics for metrics. Nothing here contacts another node or waits.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use consensus::{LeaderView, NodeId};
 use topology::{NodeState, Topology};
@@ -88,29 +89,31 @@ impl Replicas {
     /// Returns the number of replica changes and slot moves in progress; zero unless this node leads group 0.
     #[must_use]
     pub fn layout_changes(&self) -> u64 {
-        let known = self.inner.known.get().filter(|_| self.leads_topology());
-        known.map_or(0, |topology| topology.changes_in_progress() as u64)
+        self.led_topology().map_or(0, |topology| topology.changes_in_progress() as u64)
     }
 
     /// Returns whether an operator has paused the layout; false unless this node leads group 0.
     #[must_use]
     pub fn is_layout_paused(&self) -> bool {
-        let known = self.inner.known.get().filter(|_| self.leads_topology());
-        known.is_some_and(|topology| topology.layout.is_paused)
+        self.led_topology().is_some_and(|topology| topology.layout.is_paused)
     }
 
     /// Returns the number of splits in progress; zero unless this node leads group 0.
     #[must_use]
     pub fn splits(&self) -> u64 {
-        let known = self.inner.known.get().filter(|_| self.leads_topology());
-        known.map_or(0, |topology| topology.layout.splits.len() as u64)
+        self.led_topology().map_or(0, |topology| topology.layout.splits.len() as u64)
     }
 
     /// Returns how many groups could be spread better over the zones; zero unless this node leads group 0.
     #[must_use]
     pub fn zone_violations(&self) -> u64 {
-        let known = self.inner.known.get().filter(|_| self.leads_topology());
-        known.map_or(0, |topology| topology.zone_violations().len() as u64)
+        self.led_topology().map_or(0, |topology| topology.zone_violations().len() as u64)
+    }
+
+    /// Returns the topology, if this node leads group 0.
+    fn led_topology(&self) -> Option<Arc<Topology>> {
+        let known = self.inner.known.get()?;
+        self.leads_topology().then_some(known)
     }
 
     /// Returns the other storage nodes and their names. Omits lost nodes, whose names may have been reused.

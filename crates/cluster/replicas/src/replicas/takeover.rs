@@ -44,7 +44,7 @@ struct Saved {
 
 /// The takeover that this node has been ordered to execute.
 pub(super) struct Order {
-    /// Its topology, and whether it is committed.
+    /// The takeover's topology, and whether it is committed.
     state: Mutex<Option<(Topology, bool)>>,
     /// Held while the file is replaced.
     writing: tokio::sync::Mutex<()>,

@@ -75,7 +75,7 @@ impl Replicas {
     /// the check and this one.
     ///
     /// # Errors
-    /// Also that of `check`.
+    /// Also the error of `check`.
     pub(crate) async fn change_topology_if<E: From<StoreError>>(
         &self,
         command: &Command,
@@ -181,9 +181,6 @@ impl Replicas {
 
     /// Persists the topology and activates its feature level. A restart then knows the slots and nodes before it can
     /// reach any peer.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn persist_topology<'a>(&'a self, topology: &'a Topology) -> BoxFuture<'a, Result<(), StartError>> {
         Box::pin(async move {
             self.write_file(FILE, codec::encode_topology(topology).into()).await?;

@@ -21,7 +21,7 @@ use crate::rounds::GroupFailures;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A group is measured at least this often.
 const MEASURE_INTERVAL: Duration = Duration::from_hours(1);
-/// It is also measured when its bodies have grown by their size divided by this, as in an import.
+/// A group is also measured when its bodies have grown by their size divided by this, as in an import.
 const GROWTH_DIVISOR: u64 = 16;
 /// By default, a sweep removes an unreferenced body within this time. What remains of an estimate then is its error.
 const DEPARTURE_TIME_MAX: Duration = Duration::from_hours(48);
@@ -47,10 +47,10 @@ pub(super) struct UsageState {
 struct Bodies {
     slot_count: usize,
     bytes: u64,
-    /// The part of them whose slots have left, assuming that mail is spread evenly.
+    /// The part of the bodies whose slots have left, assuming that mail is spread evenly.
     departed_bytes: u64,
     departed_at: Instant,
-    /// Their size before the present move. Every replica follows it, so that a new leader knows how far the copy is.
+    /// The bodies' size before the present move. Every replica follows it, so that a new leader knows how far the copy is.
     bytes_before_move: u64,
 }
 
@@ -168,7 +168,10 @@ impl Replicas {
     #[must_use]
     pub fn split_stall(&self) -> Duration {
         let oldest = self.inner.usage.lock().split_progress.values().min().copied();
-        oldest.filter(|_| self.leads_topology()).map(|since| since.elapsed()).unwrap_or_default()
+        match oldest {
+            Some(since) if self.leads_topology() => since.elapsed(),
+            _ => Duration::ZERO,
+        }
     }
 
     /// Records the log index up to which a group's backup has a run with all slots that have arrived; `None` if it needs a run.
@@ -232,14 +235,14 @@ impl Replicas {
     }
 
     fn follow_splits(&self, topology: &Topology) {
-        let splits = topology.layout.splits.iter().filter(|_| !topology.layout.is_paused);
-        let steps = splits.map(|(to, split)| (*to, topology.slots_left(split).count()));
+        let steps =
+            topology.layout.splits.iter().map(|(to, split)| (*to, topology.slots_left(split).count()));
         let mut state = self.inner.usage.lock();
         let paused_since = state.paused_since.unwrap_or_else(Instant::now);
         state.paused_since = topology.layout.is_paused.then_some(paused_since);
         let progress = &mut state.split_progress;
         let since = |step| (step, progress.get(&step).copied().unwrap_or_else(Instant::now));
-        *progress = steps.map(since).collect();
+        *progress = if topology.layout.is_paused { BTreeMap::new() } else { steps.map(since).collect() };
     }
 
     fn follow_bodies(&self, topology: &Topology, slot_counts: &BTreeMap<GroupId, usize>) {

@@ -148,9 +148,13 @@ impl Replicas {
         let knows_source = self.placement().groups.contains_key(&from);
         while let Some((blob, fetched)) = fetches.next().await {
             match fetched {
-                Some(Ok(())) => drop(scan.missing.remove(&blob)),
+                Some(Ok(())) => {
+                    scan.missing.remove(&blob);
+                }
                 // It may have been expunged. Otherwise the backfill reports it, as it did in the source.
-                Some(Err(FetchFailure::Lost)) if knows_source => drop(scan.missing.remove(&blob)),
+                Some(Err(FetchFailure::Lost)) if knows_source => {
+                    scan.missing.remove(&blob);
+                }
                 Some(Err(_)) => {
                     tracing::debug!(group = to.0, %blob, "failed to fetch a blob of a moving account")
                 }

@@ -55,7 +55,7 @@ pub(super) struct Cursor {
 
 /// What a pass has achieved for one subject.
 enum Outcome {
-    /// It has installed the subject in this many entries. If the source is frozen, the copy is exact.
+    /// The pass has installed the subject in this many entries. If the source is frozen, the copy is exact.
     Copied(u32),
     /// Another pass must look at it.
     Unfinished,
@@ -156,7 +156,9 @@ impl Pass<'_> {
             let index = read.index.unwrap_or(0);
             if cursor.next_piece == 0 {
                 cursor.source_index = index;
-                cursor.base = cursor.base.filter(|_| read.amends);
+                if !read.amends {
+                    cursor.base = None;
+                }
                 if base.is_some() && !read.amends {
                     tracing::debug!(
                         ?subject,

@@ -24,7 +24,7 @@ use crate::rounds::{GroupFailures, WaitReasons, awaited_replica};
 
 /// The source is frozen after a pass that copied at most this many subjects.
 const LAST_PASS_SUBJECTS: u64 = 32;
-/// It is also frozen after this many complete passes that have copied more: they are not getting any shorter.
+/// The source is also frozen after this many complete passes that have copied more: they are not getting any shorter.
 const BUSY_PASSES_MAX: u32 = 10;
 /// A move is aborted after failing for this long for a cause that is no outage, such as rows that cannot be read.
 const FAILURE_TIME_MAX: Duration = Duration::from_mins(1);
@@ -64,9 +64,9 @@ pub enum SlotStage {
 /// The state of a move's source during a copy.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Source {
-    /// It serves the slots, so the copy may take its time.
+    /// The source serves the slots, so the copy may take its time.
     Serving,
-    /// Their writes wait for the copy.
+    /// The slots' writes wait for the copy.
     Frozen,
 }
 
@@ -74,9 +74,6 @@ pub(super) enum Source {
 #[async_trait]
 pub trait SlotLedger: Send + Sync {
     /// Returns the moves that are not closed, oldest first.
-    ///
-    /// # Errors
-    /// When the ledger is unavailable.
     async fn moves(&self) -> Result<Vec<RecordedMove>, StoreError>;
 
     /// Commits a move, unless the target has since lost one of the `holders`, which have fetched its blobs. Returns an

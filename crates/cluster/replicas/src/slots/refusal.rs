@@ -18,9 +18,6 @@ pub fn is_not_here(error: &StoreError) -> bool {
 }
 
 /// Converts a slot rejection from the group header to a port error.
-///
-/// # Errors
-/// When the header cannot be read.
 pub fn refusal(header: &dyn ReadRows, slot: Slot, rejection: Rejection) -> Result<StoreError, TableError> {
     Ok(match rejection {
         Rejection::SlotMoving => Outage::AccountMoving.into(),

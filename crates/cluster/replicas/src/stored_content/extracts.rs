@@ -84,9 +84,6 @@ impl Extracts {
     }
 
     /// Returns the first `count_max` extracts after `after`.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn list(
         &self,
         after: Option<ExtractId>,
@@ -107,9 +104,6 @@ impl Extracts {
     }
 
     /// Removes these extracts.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn remove(&self, extracts: &BTreeSet<ExtractId>) -> Result<(), StoreError> {
         let is_kept = |anchor: &blobstore::BlobId| !extracts.contains(&ExtractId(*anchor));
         let swept = self.content.inner.store.sweep(self.group, &is_kept, UnixSeconds(u64::MAX));
@@ -117,9 +111,6 @@ impl Extracts {
     }
 
     /// Removes all extracts.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn clear(&self) -> Result<(), StoreError> {
         let store = &self.content.inner.store;
         if store.group_len(self.group) == 0 {

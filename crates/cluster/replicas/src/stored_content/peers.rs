@@ -27,9 +27,6 @@ pub trait ContentPeer: Send + Sync + 'static {
     ) -> Result<BoxStream<Result<ContentPiece, StoreError>>, StoreError>;
 
     /// Downloads those of the blobs that the node has and that are small.
-    ///
-    /// # Errors
-    /// When the node is unreachable.
     async fn fetch_batch(&self, group: GroupId, blobs: Vec<BlobId>) -> Result<Vec<Bytes>, StoreError>;
 }
 

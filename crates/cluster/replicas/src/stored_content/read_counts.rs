@@ -59,7 +59,7 @@ impl ReadCounts {
         self.disk.reads.load(Ordering::Relaxed)
     }
 
-    /// Returns how long they have waited, without the time for decrypting and decompressing.
+    /// Returns how long reads have waited for the disk, without the time for decrypting and decompressing.
     pub fn disk_time(&self) -> Duration {
         Duration::from_nanos(self.disk.nanoseconds.load(Ordering::Relaxed))
     }

@@ -209,8 +209,8 @@ impl StoredContent {
         let removed = self.remove_unnamed(group, named, &|_| true, unused_since)?;
         self.sweep_pages(group, named)?;
         // Rows move before their blobs. The backfill checks a slot when the group takes it over.
-        let expected = named.iter().copied().filter(|_| !named.has_foreign_rows);
-        let missing = self.lacking(group, expected)?;
+        let missing =
+            if named.has_foreign_rows { Vec::new() } else { self.lacking(group, named.iter().copied())? };
         Ok(Reconciled { removed, missing })
     }
 

@@ -229,7 +229,9 @@ where
     loop {
         while !needs.are_met_by(&acked_by) {
             match acknowledgements.next().await {
-                Some(Ok(replica)) => drop(acked_by.insert(replica)),
+                Some(Ok(replica)) => {
+                    acked_by.insert(replica);
+                }
                 Some(Err(error)) => {
                     tracing::warn!(group = group.0, %error, "failed to replicate blob to a follower");
                     failures.push(error);

@@ -86,7 +86,7 @@ impl Router {
     /// Runs `call` on the group leader under the configured retry policy. A write must carry a request id or be idempotent.
     ///
     /// # Errors
-    /// That of the call, or why no leader has served it in time.
+    /// The error of the call, or why no leader has served it in time.
     pub async fn at_leader<T, C, F>(
         &self,
         destination: impl Into<Destination>,

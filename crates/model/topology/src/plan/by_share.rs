@@ -12,7 +12,7 @@ use crate::shares::{Share, Shares};
 /// Why a replica leaves a healthy node.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// Its disk is filling.
+    /// The node's disk is filling.
     Relief,
     /// Another disk is clearly emptier.
     Balance,
@@ -57,9 +57,11 @@ impl Planner<'_> {
     /// Returns the move from a node that leaves the fuller of the two disks emptiest. Pinned groups are the last choice.
     fn best_move(&self, purpose: Purpose, from: NodeId, targets: &[NodeId]) -> Option<PlannedChange> {
         let shares = self.shares.as_ref()?;
-        let groups = self.topology.groups.iter();
-        let moves = groups.filter_map(|(id, group)| {
-            let replica = group.on(from).filter(|_| self.may_move(purpose, *id, group))?;
+        let moves = self.topology.groups.iter().filter_map(|(id, group)| {
+            let replica = group.on(from)?;
+            if !self.may_move(purpose, *id, group) {
+                return None;
+            }
             let useful = self.useful_targets(shares, purpose, *id, from, targets);
             let emptiest = useful.iter().map(|(share, _)| *share).min()?;
             let fuller = emptiest.max(shares.load_without(from, *id));

@@ -53,7 +53,7 @@ fn nodes(cluster: &Diagnosis) -> Vec<NodeOverview> {
     let state = &cluster.state;
     let shares = state.shares();
     let nodes = state.topology.nodes.iter().map(|(&id, node)| {
-        let shares = shares.as_ref().filter(|_| state.is_reachable(id));
+        let shares = if state.is_reachable(id) { shares.as_ref() } else { None };
         NodeOverview {
             name: node.name.clone(),
             zone: node.zone.clone(),
@@ -103,11 +103,12 @@ fn splits(state: &ClusterState) -> Vec<GroupSplit> {
 fn backup(cluster: &Diagnosis, leaders: Option<&[&ProcessReport]>) -> Option<BackupOverview> {
     let state = cluster.check_state(Check::Backups);
     let ages = leaders.and_then(|leaders| {
-        let ages = leaders
+        leaders
             .iter()
-            .map(|leader| leader.last_backup.filter(|_| leader.unsaved_groups.is_empty()))
-            .map(|last| Some(last?.age.as_secs()));
-        ages.collect::<Option<Vec<_>>>()
+            .map(|leader| {
+                if leader.unsaved_groups.is_empty() { Some(leader.last_backup?.age.as_secs()) } else { None }
+            })
+            .collect::<Option<Vec<_>>>()
     });
     (state != CheckState::Unused).then(|| BackupOverview {
         age_seconds: ages.and_then(|ages| ages.into_iter().max()),
@@ -117,7 +118,7 @@ fn backup(cluster: &Diagnosis, leaders: Option<&[&ProcessReport]>) -> Option<Bac
 
 fn second_site(state: &ClusterState) -> Option<SecondSite> {
     let has_all = state.groups_with_standby(|standby| standby.recovery_point().is_none()).is_empty();
-    let point = state.recovery_point().filter(|_| has_all);
+    let point = if has_all { state.recovery_point() } else { None };
     Some(SecondSite {
         name: state.topology.sites.standby.clone()?,
         lag_seconds: point.map(|point| point.age().as_secs()),

@@ -56,10 +56,6 @@ pub struct OwnReport {
 
 impl OwnReport {
     /// Prepares the report.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the settings of an external service are invalid.
     pub fn new(
         context: &ProcessContext,
         storage: Option<&Storage>,

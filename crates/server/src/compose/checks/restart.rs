@@ -23,7 +23,7 @@ pub type CheckSettings = Arc<dyn Fn() -> Result<Settings, Failure> + Send + Sync
 /// How a process was started.
 #[derive(Clone)]
 pub struct Launch {
-    /// Its settings file.
+    /// The process's settings file.
     pub settings_file: Option<PathBuf>,
     /// What `facteur config check` does.
     pub check_settings: CheckSettings,
@@ -60,7 +60,7 @@ impl RestartCheck {
         let checked = tokio::task::spawn_blocking(move || {
             let _turn = turn;
             let settings = (this.launch.check_settings)()?;
-            let known = this.known.get().filter(|_| settings.server.roles.contains(&Role::Storage));
+            let known = if settings.server.roles.contains(&Role::Storage) { this.known.get() } else { None };
             options::offload::check_configured(&settings, known.as_deref()).map(|()| settings)
         });
         let lines = match checked.await.ok()? {
@@ -81,7 +81,10 @@ impl RestartCheck {
 
     /// A storage node keeps the topology on its disk; any other process needs a member in its settings.
     async fn missing_seeds(&self, settings: &Settings) -> Option<String> {
-        let known = self.known.get().filter(|_| !settings.server.roles.contains(&Role::Storage))?;
+        if settings.server.roles.contains(&Role::Storage) {
+            return None;
+        }
+        let known = self.known.get()?;
         let members = known.nodes.values().filter(|node| node.state == topology::NodeState::Active);
         let seeds: Vec<_> = members.take(3).map(|node| &node.address).collect();
         self.nodes.would_miss(settings, &known).await.then(|| {

@@ -23,7 +23,7 @@ struct Sources {
     logs: Vec<(Resource, WaitLog)>,
     /// Each has a log for every current storage node.
     routers: Vec<Router>,
-    /// Their logs by router and node. Those of removed nodes stay, or the metric would decrease.
+    /// The routers' logs, by router and node. Those of removed nodes stay, or the metric would decrease.
     nodes: Mutex<BTreeMap<(usize, String), WaitLog>>,
 }
 

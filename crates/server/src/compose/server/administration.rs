@@ -79,7 +79,10 @@ impl Server {
         node: Node,
         page: &StatusPage,
     ) -> Result<(), Failure> {
-        let Some(certificates) = self.frontends.certificates.as_ref().filter(|_| !sockets.is_empty()) else {
+        if sockets.is_empty() {
+            return Ok(());
+        }
+        let Some(certificates) = &self.frontends.certificates else {
             return Ok(());
         };
         let known = self.access.known().clone();
@@ -88,7 +91,7 @@ impl Server {
         let parts = ApiParts {
             ports,
             authentication: router,
-            single_sign_on: self.clients.issuers.clone().filter(|_| has_provider),
+            single_sign_on: if has_provider { self.clients.issuers.clone() } else { None },
             tickets: Box::new(Tickets(node)),
             overview: Box::new(page.clone()),
             topology: Box::new(move || known.get()),

@@ -97,7 +97,10 @@ impl Positions {
     /// Records the position of a backfill for the next save.
     pub(super) fn update(&self, group: GroupId, fill: &Backfill) {
         let is_resumable = fill.unowned.is_empty() && fill.owners.len() <= OWNERS_MAX;
-        let Some(checked) = fill.checked.filter(|_| is_resumable) else {
+        if !is_resumable {
+            return self.forget(group);
+        }
+        let Some(checked) = fill.checked else {
             return self.forget(group);
         };
         let position = Position {

@@ -22,7 +22,7 @@ const LOG_BYTES_MAX: usize = 1024 * 1024;
 enum Suspects {
     /// These, among the accounts changed by entries up to this position.
     InLog(Logged, LogPosition),
-    /// Those that have changed after this position, from which the log does not continue.
+    /// The accounts that have changed after this position, from which the log does not continue.
     ChangedAfter(LogPosition),
     All,
 }

@@ -77,9 +77,6 @@ impl Replicas {
     }
 
     /// Records that the takeover is complete on this node.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn finish_takeover(&self) -> BoxFuture<'_, Result<(), StartError>> {
         Box::pin(async move { self.save_order(None).await })
     }

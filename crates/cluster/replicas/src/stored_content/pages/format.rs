@@ -30,7 +30,7 @@ const ZSTD_LEVEL: i32 = 3;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Entry {
     pub(super) blob: BlobId,
-    /// Its slim summary of the current version, or `None` if that did not fit.
+    /// The message's slim summary of the current version, or `None` if that did not fit.
     pub(super) slim: Option<Bytes>,
 }
 

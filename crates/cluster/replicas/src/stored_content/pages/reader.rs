@@ -15,7 +15,7 @@ use crate::stored_content::{SUMMARY_VERSION, StoredContent, store_blob, store_gr
 /// How much of a message's header a summary has.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum SummaryForm {
-    /// All of it, unless it is very long. Such a summary is stored only beside its body.
+    /// The whole header, unless it is very long. Such a summary is stored only beside its body.
     Whole,
     /// Only the [listing fields](SummaryRef::listing_fields). Pages have this form.
     Slim,
@@ -52,13 +52,13 @@ impl SummaryReader {
         Self { content, group, purpose, form: SummaryForm::Whole, fills_cache: true }
     }
 
-    /// Makes it return summaries in this form, and not whole. One of an older parser stays whole.
+    /// Makes the reader return summaries in this form, and not whole. One of an older parser stays whole.
     #[must_use]
     pub fn in_form(self, form: SummaryForm) -> Self {
         Self { form, ..self }
     }
 
-    /// Makes it add nothing to the cache, for work that no user waits for.
+    /// Makes the reader add nothing to the cache, for work that no user waits for.
     #[must_use]
     pub fn without_caching(self) -> Self {
         Self { fills_cache: false, ..self }

@@ -34,9 +34,6 @@ impl GroupPages {
     }
 
     /// Writes a page with those of its entries that are `wanted`, and with these summaries. Does nothing if the disk is short of space.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn update(
         &self,
         page: PageId,
@@ -56,9 +53,6 @@ impl GroupPages {
     }
 
     /// Drops all pages but these, those of the `spared` accounts and those written since a time, and returns how many.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn retain(
         &self,
         pages: &[PageId],
@@ -86,9 +80,6 @@ impl GroupPages {
     }
 
     /// Adds up the size of the pages from the index, for [`StoredContent::page_bytes`].
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn measure(&self) -> Result<(), StoreError> {
         let inner = &self.content.inner;
         let mut bytes = 0;

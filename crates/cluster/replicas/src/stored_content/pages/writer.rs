@@ -90,7 +90,9 @@ impl StoredContent {
             }
         };
         match self.inner.environment.blocking_work() {
-            BlockingWork::Threads => drop(self.inner.stragglers.spawn_blocking(write_all)),
+            BlockingWork::Threads => {
+                self.inner.stragglers.spawn_blocking(write_all);
+            }
             BlockingWork::Inline => write_all(),
         }
     }
