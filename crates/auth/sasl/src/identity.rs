@@ -1,7 +1,7 @@
 //! The identity source port, through which users are looked up.
 
 use async_trait::async_trait;
-use mailstore::account::{Account, Credentials};
+use mailstore::account::Account;
 use mailstore::address::Address;
 use mailstore::login::LoginRules;
 use mailstore::source_key::SourceKey;
@@ -9,9 +9,6 @@ use mailstore::source_key::SourceKey;
 use crate::error::AuthError;
 use crate::secret::Secret;
 use crate::verifiers::Verifiers;
-
-/// First byte of the credentials of an account backed by an external source; see [`credentials_at_source`].
-pub(crate) const AT_SOURCE: u8 = Credentials::AT_SOURCE;
 
 /// Given in place of a hash, it assigns an account to the user who has its address in an identity source. Their login name may
 /// follow it.
@@ -94,7 +91,16 @@ impl UserProfile {
 
     /// Returns whether an account is tied to another user of the source.
     pub fn conflicts_with(&self, account: &Account) -> bool {
-        SourceKey::conflict(self.key.as_ref(), account.credentials.source_key().as_ref())
+        account
+            .credentials
+            .source_link()
+            .is_some_and(|link| SourceKey::conflict(self.key.as_ref(), link.key()))
+    }
+
+    /// Returns whether the user has a stable ID, and an account is tied to it.
+    pub fn is_tied_to(&self, account: &Account) -> bool {
+        self.key.is_some()
+            && account.credentials.source_link().is_some_and(|link| link.key() == self.key.as_ref())
     }
 }
 
@@ -175,17 +181,4 @@ impl IdentitySource for StoredAccounts {
         // Not reached: this source returns verifiers for all of its users.
         Ok(false)
     }
-}
-
-/// Returns the placeholder credentials of an account auto-provisioned from an external source.
-///
-/// They match no password: the source checks it, and a user removed from the source can neither log in nor receive
-/// mail. A password set by an administrator replaces them and makes the account independent of the source.
-pub fn credentials_at_source() -> Credentials {
-    Credentials::at_source(None)
-}
-
-/// Returns whether these are [`credentials_at_source`].
-pub fn are_at_source(credentials: &Credentials) -> bool {
-    credentials.0.first() == Some(&AT_SOURCE)
 }

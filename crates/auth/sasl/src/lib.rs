@@ -57,7 +57,7 @@ pub use exchange::{
 pub use external::{CertificateNames, ExternalVerifiers, TokenIssuer, TokenUser};
 pub use identity::{
     FROM_SOURCE, IdentityQuery, IdentitySource, KnownUser, PasswordLocation, Restrictions, StoredAccounts,
-    UserProfile, are_at_source, credentials_at_source,
+    UserProfile,
 };
 pub use limiter::{Admission, FailureLimiter, LimiterOptions, Origin, RateLimit};
 pub use mechanism::{Mechanism, UnknownMechanism};
@@ -75,6 +75,6 @@ pub use scram::ServerNonce;
 pub use secret::Secret;
 pub use token::{KeyId, KeyRing, PassthroughClaims, SessionClaims, TOKEN_LIFETIME, TokenSigner};
 pub use urlauth_token::{urlauth_token, verify_urlauth_token};
-pub use verifiers::{ScramVerifier, Verifiers, is_readable_by_first_release};
+pub use verifiers::{ScramVerifier, Verifiers};
 pub use weak_password::is_weak;
 pub use wrong_passwords::WrongPasswords;

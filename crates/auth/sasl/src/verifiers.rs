@@ -5,11 +5,11 @@ use std::num::NonZeroU32;
 use aws_lc_rs::{digest, hmac, pbkdf2};
 use bytes::{BufMut, Bytes};
 use mailstore::account::Credentials;
+use mailstore::login_method::LoginMethod;
 use zeroize::Zeroizing;
 
 use crate::codec::Reader;
 use crate::error::AuthError;
-use crate::identity::AT_SOURCE;
 use crate::password::{COMMON_MARKERS, HashParameters, PasswordHash, Salts, prepare_new};
 
 /// The record's format version.
@@ -172,27 +172,25 @@ impl Verifiers {
             record.put_slice(&scram.stored_key);
             record.put_slice(&scram.server_key);
         }
-        Credentials(Bytes::from(record))
+        LoginMethod::Password(Bytes::from(record)).into()
     }
 
-    /// Decodes the record that an account stores. An empty record, like that of an account backed by an external
-    /// source, yields no verifiers and matches no password.
-    pub fn decode(record: &Credentials) -> Result<Self, AuthError> {
-        let mut reader = Reader::new(&record.0);
-        match reader.u8() {
-            None | Some(AT_SOURCE) => return Ok(Self::default()),
-            Some(_) if *record == Credentials::NO_LOGIN => return Ok(Self::default()),
-            Some(VERSION | LATER_VERSION) => {}
-            Some(version) => return Err(AuthError::UnknownVerifiersVersion(version)),
+    /// Decodes the record that an account stores. An account without a password of its own has no verifiers, which match no password.
+    pub fn decode(credentials: &Credentials) -> Result<Self, AuthError> {
+        let record = match credentials.login_method() {
+            LoginMethod::Password(record) => record,
+            LoginMethod::Unset | LoginMethod::MembersOnly | LoginMethod::AtSource(_) => {
+                return Ok(Self::default());
+            }
+        };
+        let mut reader = Reader::new(&record);
+        match reader.u8().ok_or(AuthError::MalformedVerifiers)? {
+            VERSION | LATER_VERSION => {}
+            version => return Err(AuthError::UnknownVerifiersVersion(version)),
         }
         let verifiers = decode_fields(&mut reader).ok_or(AuthError::MalformedVerifiers)?;
         if reader.is_empty() { Ok(verifiers) } else { Err(AuthError::MalformedVerifiers) }
     }
-}
-
-/// Returns whether the first release can read a record.
-pub fn is_readable_by_first_release(record: &Credentials) -> bool {
-    !matches!(record.0.first(), Some(&(LATER_VERSION | AT_SOURCE)))
 }
 
 fn decode_fields(reader: &mut Reader<'_>) -> Option<Verifiers> {
@@ -295,9 +293,9 @@ mod tests {
         for hash in ["{PLAIN-TRUNC}3-pen", "{SHA}2njt5THUyy/Yf96M+em2TDVtFIE="] {
             let record = import(hash).hashed(&cheap(), &salts(), None).unwrap().encode();
             assert!(!Verifiers::decode(&record).unwrap().is_plaintext());
-            assert!(!is_readable_by_first_release(&record));
+            assert_eq!(record.0[0], LATER_VERSION);
         }
-        assert!(is_readable_by_first_release(&hashed.encode()));
+        assert_eq!(hashed.encode().0[0], VERSION);
     }
 
     #[test]

@@ -4,8 +4,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use mailstore::account::{Account, Credentials};
+use mailstore::account::Account;
 use mailstore::address::Address;
+use mailstore::login_method::LoginMethod;
 use opentelemetry::metrics::Meter;
 use sasl::{
     AuthError, IdentityQuery, IdentitySource, KnownUser, PasswordLocation, Secret, StoredAccounts, Verifiers,
@@ -146,7 +147,8 @@ impl IdentitySource for IdentitySources {
         for ranked in &self.ranked {
             let known = match ranked {
                 ChainEntry::Accounts => {
-                    let has_no_login = account.is_some_and(|own| own.credentials == Credentials::NO_LOGIN);
+                    let has_no_login =
+                        account.is_some_and(|own| own.credentials.login_method() == LoginMethod::MembersOnly);
                     let stored = StoredAccounts.look_up(query, account).await?;
                     stored.filter(|user| has_no_login || has_password(user))
                 }
@@ -157,7 +159,7 @@ impl IdentitySource for IdentitySources {
             }
         }
         // A local account without a main password may still have app passwords.
-        let own = account.filter(|account| !sasl::are_at_source(&account.credentials));
+        let own = account.filter(|account| account.credentials.source_link().is_none());
         if self.ranked.iter().any(|ranked| matches!(ranked, ChainEntry::Accounts)) {
             StoredAccounts.look_up(query, own).await
         } else {
@@ -188,8 +190,9 @@ impl IdentitySource for IdentitySources {
 #[cfg(test)]
 mod tests {
     use mailstore::AccountId;
-    use mailstore::account::{AccountState, QuotaLimits, QuotaUsage};
+    use mailstore::account::{AccountState, Credentials, QuotaLimits, QuotaUsage};
     use mailstore::ids::{ModSeq, UidValidity};
+    use mailstore::login_method::SourceLink;
     use mailstore::time::Timestamp;
 
     use super::*;
@@ -285,10 +288,10 @@ mod tests {
         let sources = sources(&[&script], true);
         let own = account(Verifiers::import(HASH).expect("a hash").encode());
         assert_eq!(known(&sources, Some(&own)).await.expect("an answer"), Some(String::new()));
-        let shared = account(Credentials::NO_LOGIN);
+        let shared = account(LoginMethod::MembersOnly.into());
         assert_eq!(known(&sources, Some(&shared)).await.expect("an answer"), Some(String::new()));
         assert_eq!(script.lookups(), 0);
-        let made = account(sasl::credentials_at_source());
+        let made = account(SourceLink::default().into());
         let address = Some("ann@example.org".to_owned());
         assert_eq!(known(&sources, Some(&made)).await.expect("an answer"), address);
         assert_eq!(known(&sources, Some(&made)).await.expect("an answer"), None, "the user was removed");

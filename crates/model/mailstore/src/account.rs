@@ -137,7 +137,8 @@ pub struct QuotaUsage {
     pub messages: u64,
 }
 
-/// Login credentials as encoded by the `auth` crate; opaque here, except for a [source key](crate::source_key).
+/// Login credentials as they are stored and sent. [`login_method`](Self::login_method) decodes them, and the default is
+/// [`LoginMethod::Unset`](crate::login_method::LoginMethod::Unset).
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Credentials(pub Bytes);
 

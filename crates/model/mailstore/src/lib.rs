@@ -35,6 +35,7 @@ pub mod limits;
 pub mod links;
 pub mod log_tail;
 pub mod login;
+pub mod login_method;
 pub mod mailbox;
 pub mod members;
 pub mod message;

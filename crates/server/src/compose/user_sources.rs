@@ -54,7 +54,7 @@ impl IdentitySource for ClusterSources {
         account: Option<&Account>,
     ) -> Result<Option<KnownUser>, AuthError> {
         let user = self.local.look_up(query, account).await?;
-        let is_external = account.is_some_and(|account| sasl::are_at_source(&account.credentials));
+        let is_external = account.is_some_and(|account| account.credentials.source_link().is_some());
         let is_known = user.as_ref().is_some_and(|user| !is_external || user.profile.is_some());
         if !is_known && let Some(key) = self.replicas.differing_setting(&USER_LOOKUP_KEYS).await {
             let detail = format!("`{key}` differs between storage nodes");

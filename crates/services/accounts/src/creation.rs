@@ -5,11 +5,12 @@
 
 use std::ops::ControlFlow;
 
-use mailstore::account::{Credentials, NewAccount, QuotaLimits};
+use mailstore::account::{NewAccount, QuotaLimits};
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, AddressCommand};
 use mailstore::domain::DomainName;
 use mailstore::login::LoginRules;
+use mailstore::login_method::LoginMethod;
 use mailstore::members::{Members, MembersCommand};
 use mailstore::ports::{SecretChange, SecretOwner};
 use mailstore::time::Timestamp;
@@ -57,7 +58,7 @@ impl AccountRouter {
                     added: self.bind_members(&address, &addresses).await?,
                     removed: Members::new(),
                 }));
-                Credentials::NO_LOGIN
+                LoginMethod::MembersOnly.into()
             }
         };
         self.claim_domain(&address).await?;

@@ -1,9 +1,10 @@
 //! The steps by which an account moves here from a backend.
 
-use mailstore::account::{Credentials, NewAccount};
+use mailstore::account::NewAccount;
 use mailstore::backend::{BackendChange, passthrough_account_id};
 use mailstore::command::AccountCommand;
 use mailstore::login::LoginRules;
+use mailstore::login_method::LoginMethod;
 use mailstore::ports::AccountSelector;
 use mailstore::{Rejection, StoreError};
 
@@ -24,7 +25,7 @@ impl AccountRouter {
                     self.check_not_reserved(address).await?;
                     let new = NewAccount {
                         address: address.clone(),
-                        credentials: Credentials::default(),
+                        credentials: LoginMethod::Unset.into(),
                         limits: self.default_limits(address).await?,
                         mailboxes: self.account_defaults().mailboxes.clone(),
                     };

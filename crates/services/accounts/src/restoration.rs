@@ -1,12 +1,13 @@
 //! Creates and changes the accounts that a restore brings back.
 
-use mailstore::account::{Account, Credentials, NewAccount, Restoration};
+use mailstore::account::{Account, NewAccount, Restoration};
 use mailstore::address::{Address, AddressState};
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::domain::MemberCheck;
 use mailstore::forwarding::ForwardingCommand;
 use mailstore::links::Link;
 use mailstore::login::LoginRules;
+use mailstore::login_method::SourceLink;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, StoreError};
 
@@ -34,11 +35,12 @@ impl AccountRouter {
             *account = saved;
         }
         let (AccountCreation::New(account) | AccountCreation::Resumed(account)) = addition;
-        if let Some(key) = new.credentials.source_key()
-            && !self.reserve_key(&key, account).await?
+        if let Some(link) = new.credentials.source_link()
+            && let Some(key) = link.key()
+            && !self.reserve_key(key, account).await?
         {
             // This is a copy, and the user keeps their own account.
-            new.credentials = Credentials::at_source(None);
+            new.credentials = SourceLink::default().into();
         }
         let begun = AccountCommand::SetRestoration(Restoration { of, is_complete: false, partial_at: None });
         self.complete_creation(addition, new, login_rules, vec![begun]).await

@@ -7,7 +7,7 @@ use std::time::Duration;
 use mailstore::account::{Account, AccountState, Credentials};
 use mailstore::address::Address;
 use mailstore::login::Protocols;
-use mailstore::source_key::OwnerLookup;
+use mailstore::login_method::{LoginMethod, OwnerLookup, SourceLink};
 use mailstore::{ReachedLimit, Rejection, StoreError};
 use mailstore_engine::read;
 use sasl::{IdentityQuery, KnownUser, UserProfile};
@@ -29,12 +29,13 @@ impl Provisioner {
         query: &IdentityQuery,
         account: &Account,
     ) -> Result<Option<(IdentityQuery, KnownUser)>, StoreError> {
-        if !sasl::are_at_source(&account.credentials) || !has_address(account, &query.name) {
+        let Some(link) = account.credentials.source_link() else { return Ok(None) };
+        if !has_address(account, &query.name) {
             return Ok(None);
         }
         let mut first = None;
-        for name in account.credentials.login_names() {
-            let named = under_name(query, name);
+        for name in link.names() {
+            let named = under_name(query, name.clone());
             let Some(known) = self.ask_for_owner(&named, account).await? else {
                 continue;
             };
@@ -106,18 +107,22 @@ impl Provisioner {
     ///
     /// # Errors
     /// [`Rejection::NoSuchAddress`] if the owner has left, and a temporary error while that is unclear.
-    pub(crate) async fn check_changed_address(&self, account: &Account) -> Result<(), StoreError> {
+    pub(crate) async fn check_changed_address(
+        &self,
+        account: &Account,
+        link: &SourceLink,
+    ) -> Result<(), StoreError> {
         if matches!(account.state, AccountState::Removed { .. }) {
             return Err(Rejection::NoSuchAddress.into());
         }
-        let Some(linked) = account.credentials.linked_address() else {
+        let Some(linked) = link.address() else {
             return Err(self.refuse_unless_renamed(account).await);
         };
-        let mut names = account.credentials.login_names();
+        let mut names = link.names().to_vec();
         // The name may have changed since the last login, unless the former address is a successor's.
-        if linked != account.address
-            && let Some((name, _)) = self.find_listed(&linked).await?
-            && !self.has_other_holder(&linked, account).await?
+        if *linked != account.address
+            && let Some((name, _)) = self.find_listed(linked).await?
+            && !self.has_other_holder(linked, account).await?
         {
             names.push(name);
         }
@@ -128,9 +133,9 @@ impl Provisioner {
             let Some(profile) = profile.filter(|profile| !profile.conflicts_with(account)) else {
                 continue;
             };
-            if Address::candidates(profile.address.as_str()).contains(&linked) {
+            if Address::candidates(profile.address.as_str()).contains(linked) {
                 tracing::debug!(account = %account.id, %linked, "accepting mail for a renamed account whose identity source has its former address");
-                self.note_owner_found(account).await;
+                self.note_owner_found(account, link).await;
                 return Ok(());
             }
             // With an account of their own, the user of that name is somebody else.
@@ -146,14 +151,14 @@ impl Provisioner {
         if has_new_address {
             return Err(ReachedLimit::OtherOwner.into());
         }
-        Err(self.refuse_for_missing_owner(account).await)
+        Err(self.refuse_for_missing_owner(account, link).await)
     }
 
     /// Returns the error for the mail of an account whose owner has none of its login names. A source that cannot be searched by
     /// address gives the same answer for a new login name as for a user who has left, so the mail is deferred at first.
-    async fn refuse_for_missing_owner(&self, account: &Account) -> StoreError {
+    async fn refuse_for_missing_owner(&self, account: &Account, link: &SourceLink) -> StoreError {
         let now = self.store.steady_now();
-        match account.credentials.owner_lookup() {
+        match link.owner_lookup() {
             OwnerLookup::ByAddress => return Rejection::NoSuchAddress.into(),
             OwnerLookup::MissingSince(since) if since.after(MISSING_OWNER_DEFERRAL) <= now => {
                 tracing::info!(
@@ -166,7 +171,7 @@ impl Provisioner {
             OwnerLookup::MissingSince(_) => {}
             OwnerLookup::ByLoginName => {
                 let missing = OwnerLookup::MissingSince(now);
-                self.store_owner_lookup(account, missing).await;
+                self.store_owner_lookup(account, link, missing).await;
             }
         }
         tracing::warn!(
@@ -179,14 +184,14 @@ impl Provisioner {
     }
 
     /// Records that a delivery has found an account's owner, so that a later absence gets the whole deferral again.
-    pub(crate) async fn note_owner_found(&self, account: &Account) {
-        if matches!(account.credentials.owner_lookup(), OwnerLookup::MissingSince(_)) {
-            self.store_owner_lookup(account, OwnerLookup::ByLoginName).await;
+    pub(crate) async fn note_owner_found(&self, account: &Account, link: &SourceLink) {
+        if matches!(link.owner_lookup(), OwnerLookup::MissingSince(_)) {
+            self.store_owner_lookup(account, link, OwnerLookup::ByLoginName).await;
         }
     }
 
-    async fn store_owner_lookup(&self, account: &Account, lookup: OwnerLookup) {
-        let credentials = account.credentials.with_owner_lookup(lookup);
+    async fn store_owner_lookup(&self, account: &Account, link: &SourceLink, lookup: OwnerLookup) {
+        let credentials = link.clone().with_owner_lookup(lookup).into();
         if let Err(error) = Box::pin(self.replace_credentials(account, credentials)).await {
             tracing::debug!(account = %account.id, %error, "failed to store whether an account's owner is missing; the next delivery tries again");
         }
@@ -195,12 +200,14 @@ impl Provisioner {
     /// Stores the name with which the owner of a locally led account has given the source's password, if the source does not find them
     /// by the account's address. A failure does not fail the login.
     pub(crate) async fn learn_login_name(&self, account: &Account, name: &Address) {
-        let credentials = &account.credentials;
-        let has_no_password = *credentials == Credentials::default() || sasl::are_at_source(credentials);
-        let is_stored = credentials.login_names().contains(name)
-            && credentials.linked_address().as_ref() == Some(&account.address);
-        if has_no_password
-            && !is_stored
+        let may_learn = match account.credentials.login_method() {
+            LoginMethod::Unset => true,
+            LoginMethod::AtSource(link) => {
+                !link.names().contains(name) || link.address() != Some(&account.address)
+            }
+            LoginMethod::MembersOnly | LoginMethod::Password(_) => false,
+        };
+        if may_learn
             && !has_address(account, name)
             && let Err(error) = Box::pin(self.link(account, name)).await
         {
@@ -235,8 +242,9 @@ impl Provisioner {
     /// Returns whether the source's password no longer opens an account, because that was secured and its own password takes precedence.
     /// Under the account's address, the source would not have been asked.
     pub(crate) async fn is_secured_against_source(&self, account: &Account) -> Result<bool, StoreError> {
-        if account.credentials == Credentials::default() || sasl::are_at_source(&account.credentials) {
-            return Ok(false);
+        match account.credentials.login_method() {
+            LoginMethod::Unset | LoginMethod::AtSource(_) => return Ok(false),
+            LoginMethod::MembersOnly | LoginMethod::Password(_) => {}
         }
         let secured = self.store.read_account(account.id, |rows| Ok(read::safeguards(rows)?.secured));
         if secured.await?.is_none() {
@@ -282,18 +290,18 @@ impl Provisioner {
         account: &Account,
         name: &Address,
     ) -> Result<Credentials, StoreError> {
+        let link = account.credentials.source_link().unwrap_or_default();
         let mut names = Vec::new();
-        for stored in account.credentials.login_names() {
-            if stored == *name || self.names_owner(&stored, account).await? {
-                names.push(stored);
+        for stored in link.names() {
+            if stored == name || self.names_owner(stored, account).await? {
+                names.push(stored.clone());
             }
         }
         if !names.contains(name) {
             names.push(name.clone());
         }
         let lookup = Box::pin(self.probe_owner_lookup(account)).await?;
-        let credentials = account.credentials.with_login_names(&account.address, &names);
-        Ok(credentials.with_owner_lookup(lookup))
+        Ok(link.with_names(account.address.clone(), names).with_owner_lookup(lookup).into())
     }
 
     /// Returns how the source finds an account's owner for mail. That can be tested only while it has them.
@@ -355,10 +363,10 @@ fn under_name(query: &IdentityQuery, name: Address) -> IdentityQuery {
 
 /// Returns whether a user has the account's address, or its stable ID.
 fn is_owner(known: &KnownUser, account: &Account) -> bool {
-    known.profile.as_ref().is_some_and(|profile| {
-        let is_tied = profile.key.is_some() && profile.key == account.credentials.source_key();
-        is_tied || has_address(account, &profile.address)
-    })
+    known
+        .profile
+        .as_ref()
+        .is_some_and(|profile| profile.is_tied_to(account) || has_address(account, &profile.address))
 }
 
 fn is_locked(profile: &UserProfile) -> bool {

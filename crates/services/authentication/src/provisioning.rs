@@ -12,6 +12,7 @@ use mailstore::address::{Address, AddressRecord, AddressState};
 use mailstore::border::{AccountMarks, SourceValues};
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::domain::DomainName;
+use mailstore::login_method::{LoginMethod, SourceLink};
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::source_key::SourceKey;
 use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
@@ -114,16 +115,16 @@ impl Provisioner {
         // Deliveries look the user up by this address. If the source cannot find them by it, all their mail would be
         // rejected, until the account has learnt their login name.
         let found = self.find_recipient(&profile.address, None).await?;
-        let credentials = if found.is_some_and(|found| found.address == profile.address) {
-            sasl::credentials_at_source()
+        let method = if found.is_some_and(|found| found.address == profile.address) {
+            LoginMethod::AtSource(SourceLink::default())
         } else if let Some((name, _)) = Box::pin(self.find_listed(&profile.address)).await? {
-            sasl::credentials_at_source().with_login_names(&profile.address, &[name])
+            LoginMethod::AtSource(SourceLink::default().with_names(profile.address.clone(), vec![name]))
         } else {
             let address = &profile.address;
             tracing::info!(%address, "the identity source does not find the user by their mail address");
-            Credentials::default()
+            LoginMethod::Unset
         };
-        self.account_for(profile, credentials).await
+        self.account_for(profile, method).await
     }
 
     /// Fails if the account that holds a user's address is someone else's. An alias proves nothing, so the source
@@ -152,8 +153,9 @@ impl Provisioner {
     /// [`Rejection::Secret`] if there is no such user, so that all mail would bounce, and [`Rejection::AddressTaken`] if they have
     /// another account.
     pub(crate) async fn credentials_from_source(&self, account: &Account) -> Result<Credentials, StoreError> {
+        let link = account.credentials.source_link();
         // With a password of its own, the account would be found instead of the source's user.
-        let tied = Some(account).filter(|account| sasl::are_at_source(&account.credentials));
+        let tied = link.is_some().then_some(account);
         let user = self.find_recipient(&account.address, tied).await?;
         let key = user.ok_or(Rejection::Secret)?.key;
         if let Some(key) = &key
@@ -161,7 +163,7 @@ impl Provisioner {
         {
             return Err(Rejection::AddressTaken.into());
         }
-        Ok(account.credentials.with_source_key(key.as_ref()))
+        Ok(link.unwrap_or_default().with_key(key).into())
     }
 
     /// Returns the address record of a user who authenticated with an access token, creating the account if needed.
@@ -172,17 +174,17 @@ impl Provisioner {
         if self.store.router()?.record_in_use(&address).await?.is_none() {
             Box::pin(self.check_not_vacated(&address, Evidence::MayBeStale)).await?;
         }
-        self.account_for(UserProfile::new(address), Credentials::default()).await
+        self.account_for(UserProfile::new(address), LoginMethod::Unset).await
     }
 
     async fn account_for(
         &self,
         profile: UserProfile,
-        credentials: Credentials,
+        method: LoginMethod,
     ) -> Result<AddressRecord, StoreError> {
         let account = AccountToProvision {
             address: profile.address,
-            credentials,
+            credentials: method.into(),
             quota_bytes: profile.quota_bytes,
             aliases: profile.aliases,
         };
@@ -197,7 +199,7 @@ impl Provisioner {
 
     /// Sets the quota of a locally led account to the source's value. A failure does not reject the user.
     async fn sync_quota(&self, account: &Account, profile: &UserProfile) {
-        if !sasl::are_at_source(&account.credentials) {
+        if account.credentials.source_link().is_none() {
             return;
         }
         let Some(bytes) = profile.quota_bytes else { return };
@@ -242,10 +244,10 @@ impl Provisioner {
         if !has_address(account, &profile.address) || profile.conflicts_with(account) {
             return Ok(());
         }
-        let is_due = if sasl::are_at_source(&account.credentials) {
-            profile.key.is_some() && profile.key != account.credentials.source_key()
-        } else {
-            account.credentials == Credentials::default()
+        let is_due = match account.credentials.login_method() {
+            LoginMethod::Unset => true,
+            LoginMethod::AtSource(link) => profile.key.is_some() && profile.key.as_ref() != link.key(),
+            LoginMethod::MembersOnly | LoginMethod::Password(_) => false,
         };
         if is_due {
             match Box::pin(self.tie(account)).await {
@@ -302,8 +304,7 @@ impl Provisioner {
         let Some(profile) = find(address, account).await? else {
             return Ok(None);
         };
-        let is_tied =
-            profile.key.is_some() && profile.key == account.and_then(|own| own.credentials.source_key());
+        let is_tied = account.is_some_and(|account| profile.is_tied_to(account));
         let domain = DomainName::of(address);
         if is_tied
             || domain.is_none()
@@ -327,12 +328,12 @@ impl Provisioner {
     /// Returns what the source determines for a locally led account.
     pub async fn source_values(&self, account: AccountId) -> Result<SourceValues, StoreError> {
         let account = self.store.read_account(account, tables::account).await?;
-        if !sasl::are_at_source(&account.credentials) {
+        let Some(link) = account.credentials.source_link() else {
             return Ok(SourceValues {
                 could_refill_address: Box::pin(self.could_refill_address(&account)).await,
                 ..SourceValues::default()
             });
-        }
+        };
         let found = Box::pin(self.find_recipient(&account.address, Some(&account))).await?;
         let own = found.filter(|profile| !profile.conflicts_with(&account));
         let could_refill_address = own.is_some() && Box::pin(self.could_refill_address(&account)).await;
@@ -341,7 +342,7 @@ impl Provisioner {
             could_refill_address,
             quota_bytes: profile.quota_bytes,
             // Only the key leads back to a renamed account.
-            address: profile.key.and(account.credentials.source_key()).map(|_| profile.address),
+            address: (profile.key.is_some() && link.key().is_some()).then_some(profile.address),
         }))
     }
 
@@ -356,8 +357,8 @@ impl Provisioner {
             let account = self.store.read_account(account, tables::account).await?;
             let followed = if account.marks.has(AccountMarks::TEAM_FROM_SOURCE) {
                 Box::pin(self.follow_members(&account)).await
-            } else if sasl::are_at_source(&account.credentials) {
-                Box::pin(self.follow_owner(&account)).await
+            } else if let Some(link) = account.credentials.source_link() {
+                Box::pin(self.follow_owner(&account, &link)).await
             } else {
                 Ok(())
             };
@@ -368,23 +369,22 @@ impl Provisioner {
         })
     }
 
-    async fn follow_owner(&self, account: &Account) -> Result<(), StoreError> {
-        let key = account.credentials.source_key();
+    async fn follow_owner(&self, account: &Account, link: &SourceLink) -> Result<(), StoreError> {
         let query = IdentityQuery::for_mail(account.address.clone());
         let found = match self.look_up_in_sources(&query, Some(account)).await? {
             Some(KnownUser { profile: None, .. }) => return Ok(()),
             Some(KnownUser { profile, .. }) => profile,
-            None if key.is_some() => self.find_by_alias(account).await?,
+            None if link.key().is_some() => self.find_by_alias(account).await?,
             None => None,
         };
         let Some(profile) = found else {
-            return Box::pin(self.check_changed_address(account)).await;
+            return Box::pin(self.check_changed_address(account, link)).await;
         };
         if profile.conflicts_with(account) && has_address(account, &profile.address) {
             return Err(report_other_owner(account));
         }
-        self.note_owner_found(account).await;
-        if key.is_some() && profile.key == key {
+        self.note_owner_found(account, link).await;
+        if profile.is_tied_to(account) {
             self.sync_address(account, &profile).await?;
         }
         self.sync(account, &profile).await

@@ -26,10 +26,11 @@ impl Authenticator {
     ) -> BoxFuture<'_, Result<SourceLogin, StoreError>> {
         Box::pin(async move {
             let account = self.store.read_account(account, tables::account).await?;
+            let link = account.credentials.source_link();
             let name = login_name
                 .map(|name| self.options.names.qualified(name))
-                .filter(|name| sasl::are_at_source(&account.credentials) && !has_address(&account, name));
-            let is_linked = name.is_some() || account.credentials.linked_address().is_some();
+                .filter(|name| link.is_some() && !has_address(&account, name));
+            let is_linked = name.is_some() || link.as_ref().is_some_and(|link| link.address().is_some());
             let query = self_service_query(&account);
             let known = match name {
                 Some(name) => self.provisioner.ask_for_ticket(name, &account).await?,
@@ -40,7 +41,7 @@ impl Authenticator {
                 Some(known) => (known.profile, known.password_at),
                 None if is_linked => (None, PasswordLocation::Source),
                 // Until the account has learnt the user's login name, the source may know their address only for mail.
-                None if sasl::are_at_source(&account.credentials) => {
+                None if link.is_some() => {
                     let recipient = self.provisioner.find_recipient(&account.address, Some(&account));
                     (recipient.await?, PasswordLocation::Source)
                 }

@@ -5,8 +5,9 @@ use std::time::Duration;
 use account_store::tables;
 use accounts::Vacancy;
 use futures::future::BoxFuture;
-use mailstore::account::{Account, Credentials};
+use mailstore::account::Account;
 use mailstore::address::Address;
+use mailstore::login_method::LoginMethod;
 use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
 use sasl::IdentityQuery;
 
@@ -32,7 +33,7 @@ impl Provisioner {
             return false;
         }
         // Its owner logs in with an access token, or under a login name that is not stored yet. Neither can be looked up.
-        if account.credentials == Credentials::default() {
+        if account.credentials.login_method() == LoginMethod::Unset {
             return true;
         }
         // An outage of the source does not stop a rename.
@@ -104,7 +105,7 @@ impl Provisioner {
     async fn has_user_now(&self, address: &Address, account: Option<&Account>) -> Result<bool, StoreError> {
         let query = IdentityQuery { bypasses_cache: true, ..IdentityQuery::for_mail(address.clone()) };
         // With a password of its own, the account would be found instead of the source's user.
-        let linked = account.filter(|account| sasl::are_at_source(&account.credentials));
+        let linked = account.filter(|account| account.credentials.source_link().is_some());
         let known = Box::pin(self.look_up_in_sources(&query, linked)).await?;
         let user = known.and_then(|known| known.profile);
         let is_own = user.is_some_and(|user| Address::candidates(address.as_str()).contains(&user.address));

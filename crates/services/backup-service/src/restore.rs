@@ -37,6 +37,7 @@ use backup::{AccountState, Damage, GroupState, Repository};
 use mailstore::account::{Account, Credentials, NewAccount, Restoration};
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command};
+use mailstore::login_method::LoginMethod;
 use mailstore::mailbox::Mailbox;
 use mailstore::ports::backup::{RestoreDestination, RestoreProgress, RestoreRequest, RestoreSelection};
 use mailstore::ports::{AccountSelector, Administration};
@@ -166,7 +167,7 @@ impl Restorer {
         let mut account = tables::account(&state.rows)?;
         target.withholds_passwords =
             to.is_some() && self.copies_served_account(id, address, existing.as_ref()).await?;
-        if target.withholds_passwords && account.credentials != Credentials::NO_LOGIN {
+        if target.withholds_passwords && account.credentials.login_method() != LoginMethod::MembersOnly {
             account.credentials = Credentials::default();
         }
         // An account in use gets new UIDs, and no client has seen the UIDs of a copy under another address.

@@ -8,9 +8,9 @@ use std::net::IpAddr;
 use account_store::tables;
 use async_trait::async_trait;
 use delivery::AccessNotice;
-use mailstore::account::Credentials;
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command, Subject};
+use mailstore::login_method::LoginMethod;
 use mailstore::ports::NodeSupport;
 use mailstore::reply::Restored;
 use mailstore::standing::SourceLogin;
@@ -73,8 +73,10 @@ impl NodeSupport for Node {
 
     async fn inventory(&self, account: AccountId) -> Result<Inventory, StoreError> {
         let stored = self.store.read_messages(account, u64::MAX, |rows| {
-            let credentials = tables::account(rows)?.credentials;
-            let has_credentials = ![Credentials::default(), Credentials::NO_LOGIN].contains(&credentials);
+            let has_credentials = match tables::account(rows)?.credentials.login_method() {
+                LoginMethod::Password(_) | LoginMethod::AtSource(_) => true,
+                LoginMethod::Unset | LoginMethod::MembersOnly => false,
+            };
             let inventory = read::inventory(rows)?;
             Ok(Inventory {
                 has_no_password: !has_credentials && !inventory.has_external_password,

@@ -6,11 +6,12 @@ use super::workspace::Workspace;
 use super::{Abort, account, login, members, rights};
 use crate::layout::{aliases as rows_of_aliases, key};
 use crate::read;
-use mailstore::account::{AccountState, Credentials};
+use mailstore::account::AccountState;
 use mailstore::address::Address;
 use mailstore::border::{AccountMarks, BorderCommand, BorderError};
 use mailstore::domain::{DomainId, DomainName};
 use mailstore::error::Rejection;
+use mailstore::login_method::LoginMethod;
 use mailstore::members::MembersError;
 
 pub(super) fn run(work: &mut Workspace<'_>, command: &BorderCommand) -> Result<(), Abort> {
@@ -35,17 +36,17 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &BorderCommand) -> Result<(
             return refuse(BorderError::ImposedBySite);
         }
         BorderCommand::Restore => account::restore(work)?,
-        BorderCommand::SetPassword { .. } if profile.credentials.0.starts_with(&[Credentials::AT_SOURCE]) => {
-            return refuse(BorderError::SetBySource);
-        }
-        BorderCommand::SetPassword { is_temporary: true, .. }
-            if profile.credentials == Credentials::NO_LOGIN =>
-        {
-            return Err(Rejection::from(MembersError::NoLogin).into());
-        }
         BorderCommand::SetPassword { credentials, is_temporary } => {
-            profile.credentials = credentials.clone();
-            profile.marks.set(AccountMarks::TEMPORARY_PASSWORD, *is_temporary);
+            match profile.credentials.login_method() {
+                LoginMethod::AtSource(_) => return refuse(BorderError::SetBySource),
+                LoginMethod::MembersOnly if *is_temporary => {
+                    return Err(Rejection::from(MembersError::NoLogin).into());
+                }
+                LoginMethod::Unset | LoginMethod::MembersOnly | LoginMethod::Password(_) => {
+                    profile.credentials = credentials.clone();
+                    profile.marks.set(AccountMarks::TEMPORARY_PASSWORD, *is_temporary);
+                }
+            }
         }
         BorderCommand::ReleaseDomain(domain) => release_domain(work, *domain, is_removed)?,
         BorderCommand::BeginRename { from, to } => {

@@ -4,7 +4,6 @@ use super::workspace::{WorkEvent, Workspace};
 use super::{Abort, forwarding, mailbox, rights};
 use crate::layout::key;
 use crate::read;
-use mailstore::account::Credentials;
 use mailstore::address::Address;
 use mailstore::border::{AccountMarks, BorderError};
 use mailstore::domain::DomainName;
@@ -12,6 +11,7 @@ use mailstore::error::Rejection;
 use mailstore::forwarding::{Forward, ForwardingCommand, ForwardingError};
 use mailstore::ids::AccountId;
 use mailstore::limits::MEMBERS_MAX;
+use mailstore::login_method::LoginMethod;
 use mailstore::mailbox::SpecialUse;
 use mailstore::members::{Conversion, Members, MembersCommand, MembersError};
 
@@ -107,7 +107,7 @@ fn convert(work: &mut Workspace<'_>, conversion: &Conversion) -> Result<(), Abor
     }
     let profile = &mut work.profile;
     profile.limits = conversion.limits;
-    profile.credentials = Credentials::NO_LOGIN;
+    profile.credentials = LoginMethod::MembersOnly.into();
     // A delivery that was decided for the team address would store no copy here. As after securing, its guard now fails.
     profile.credentials_version = profile.credentials_version.saturating_add(1);
     profile.safeguards.secured_version = profile.credentials_version;

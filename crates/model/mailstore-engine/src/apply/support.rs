@@ -12,6 +12,7 @@ use mailstore::border::{AccountMarks, BorderError};
 use mailstore::error::Rejection;
 use mailstore::limits::APPEND_MESSAGES_MAX;
 use mailstore::login::{ProtocolSwitch, Protocols};
+use mailstore::login_method::LoginMethod;
 use mailstore::members::MembersError;
 use mailstore::name::MailboxName;
 use mailstore::outgoing::{ENDED_BY_SECURING, REQUEUED_RETENTION};
@@ -64,20 +65,20 @@ fn secure(
     work.check_not_removed()?;
     let inventory = read::inventory(work.stored())?;
     let profile = &mut work.profile;
-    match credentials {
-        _ if profile.credentials.0.starts_with(&[Credentials::AT_SOURCE]) => {}
-        Some(_) if profile.credentials == Credentials::NO_LOGIN && is_temporary => {
+    match (profile.credentials.login_method(), credentials) {
+        (LoginMethod::AtSource(_), _) => {}
+        (LoginMethod::MembersOnly, Some(_)) if is_temporary => {
             return Err(Rejection::from(MembersError::NoLogin).into());
         }
         // The empty credentials would let an identity source claim the account.
-        Some(new) if profile.credentials == Credentials::NO_LOGIN && *new == Credentials::default() => {}
-        Some(new) => {
+        (LoginMethod::MembersOnly, Some(new)) if new.login_method() == LoginMethod::Unset => {}
+        (_, Some(new)) => {
             profile.credentials = new.clone();
             profile.marks.set(AccountMarks::TEMPORARY_PASSWORD, is_temporary);
         }
         // A backend has the password now, and one that is stored here must not work after the cutover.
-        None if inventory.has_external_password => profile.credentials = Credentials::default(),
-        None => return Err(Rejection::Secret.into()),
+        (_, None) if inventory.has_external_password => profile.credentials = LoginMethod::Unset.into(),
+        (_, None) => return Err(Rejection::Secret.into()),
     }
     profile.credentials_version = profile.credentials_version.saturating_add(1);
     profile.safeguards.secured_version = profile.credentials_version;

@@ -7,7 +7,7 @@ use crate::layout::domain::DomainRow;
 use crate::layout::row::{AddressRow, Counters, NameRow, Profile};
 use crate::layout::{aliases as rows_of_aliases, body_keys as rows_of_keys, key, slots};
 use crate::rows::ReadRows;
-use mailstore::account::{Account, AccountState, Credentials};
+use mailstore::account::{Account, AccountState};
 use mailstore::address::{Address, AddressRecord};
 use mailstore::body_key::BodyKey;
 use mailstore::border::AccountMarks;
@@ -49,10 +49,10 @@ pub fn account_info(rows: &dyn ReadRows) -> Result<Option<AccountInfo>, ReadErro
     let Some((profile, counters)) = profile_and_counters(rows)? else {
         return Ok(None);
     };
-    let source_key = profile.credentials.source_key();
-    let login_names = profile.credentials.login_names().into_iter().collect();
-    let is_from_source = profile.credentials.0.starts_with(&[Credentials::AT_SOURCE])
-        || profile.marks.has(AccountMarks::TEAM_FROM_SOURCE);
+    let link = profile.credentials.source_link();
+    let source_key = link.as_ref().and_then(|link| link.key().cloned());
+    let login_names = link.iter().flat_map(|link| link.names()).cloned().collect();
+    let is_from_source = link.is_some() || profile.marks.has(AccountMarks::TEAM_FROM_SOURCE);
     let profile = Profile { credentials: Default::default(), ..profile };
     let mut app_passwords = app_passwords(rows)?;
     for password in &mut app_passwords {

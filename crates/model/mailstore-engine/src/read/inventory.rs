@@ -10,7 +10,6 @@ use super::{ReadError, all_grants, app_passwords, forwarding, scripts};
 use crate::layout::key::AnnotationKey;
 use crate::layout::{key, outgoing, raw_value};
 use crate::rows::ReadRows;
-use mailstore::account::Credentials;
 use mailstore::backend::BackendState;
 use mailstore::ids::MailboxId;
 use mailstore::rights::Rights;
@@ -53,7 +52,7 @@ pub fn inventory(rows: &dyn ReadRows) -> Result<Inventory, ReadError> {
     Ok(Inventory {
         omitted: (items.len() - listed.len()) as u64,
         items: listed,
-        has_external_password: profile.credentials.0.starts_with(&[Credentials::AT_SOURCE])
+        has_external_password: profile.credentials.source_link().is_some()
             || profile.backend.is_some_and(|backend| backend.state != BackendState::Local),
         recipients_per_hour: profile.safeguards.recipients_per_hour,
         secured: profile.safeguards.secured.map(|time| time.0),

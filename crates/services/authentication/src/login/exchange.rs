@@ -249,7 +249,7 @@ impl LoginExchange {
         let mut query = identity_query(&self.request, &check.name);
         // The password must be checked under the name by which the user was found.
         if let Some(LoginAccount { account, .. }) = &self.found
-            && account.credentials.linked_address().is_some()
+            && account.credentials.source_link().is_some_and(|link| link.address().is_some())
             && provisioner.ask_by_name(&query, Some(account)).await?.is_none()
             && let Some((named, _)) = Box::pin(provisioner.ask_by_login_name(&query, account)).await?
         {

@@ -57,7 +57,7 @@ pub(super) async fn check_account(
 ) -> Result<Result<(), LoginFailure>, StoreError> {
     let query = identity_query(request, &account.address);
     let Some(known) = provisioner.look_up_in_sources(&query, Some(account)).await? else {
-        let is_gone = sasl::are_at_source(&account.credentials);
+        let is_gone = account.credentials.source_link().is_some();
         return Ok(if is_gone { Err(refusal(request)) } else { Ok(()) });
     };
     let Some(profile) = known.profile else {

@@ -70,7 +70,7 @@ impl IdentitySource for FakeSource {
         inquiry: &IdentityQuery,
         account: Option<&Account>,
     ) -> Result<Option<KnownUser>, AuthError> {
-        if account.is_some_and(|account| !sasl::are_at_source(&account.credentials)) {
+        if account.is_some_and(|account| account.credentials.source_link().is_none()) {
             return StoredAccounts.look_up(inquiry, account).await;
         }
         if *self.is_unreachable.lock() {

@@ -8,6 +8,7 @@ use super::*;
 use mailstore::border::BorderCommand;
 use mailstore::forwarding::ForwardingError;
 use mailstore::limits::MEMBERS_MAX;
+use mailstore::login_method::LoginMethod;
 use mailstore::members::{Conversion, MEMBER_RIGHTS, Members, MembersCommand, MembersError};
 use mailstore::rights::{GrantChange, Grantee, Rights};
 use mailstore::sharing::{SharingPolicy, SharingRules, Visitor};
@@ -170,7 +171,7 @@ fn conversion_needs_the_same_targets_and_fails_a_delivery_that_was_decided_befor
     assert_eq!(fixture.run(convert(targets)), Ok(Reply::Done));
     assert_eq!(fixture.visible_to(&colleague(0)), ["INBOX", "Sent", "Trash"]);
     let converted = read::account(&fixture.rows).expect("intact rows");
-    assert_eq!(converted.map(|account| account.credentials), Some(Credentials::NO_LOGIN));
+    assert_eq!(converted.map(|account| account.credentials.login_method()), Some(LoginMethod::MembersOnly));
     assert_eq!(read::forwarding(&fixture.rows), Ok(Default::default()));
     assert_eq!(fixture.run(make_team), Err(ForwardingError::NotTeam.into()));
 
