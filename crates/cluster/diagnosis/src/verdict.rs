@@ -26,8 +26,6 @@ pub struct Diagnosis {
     pub processes: Vec<ProcessReport>,
     /// The problems, most severe first.
     pub problems: Vec<Problem>,
-    /// What earlier versions keep from being checked, during an upgrade.
-    pub unchecked: Vec<String>,
     /// When the diagnosis was made.
     pub(crate) now: Timestamp,
 }
@@ -62,7 +60,7 @@ impl Diagnosis {
     /// Runs all checks.
     #[must_use]
     pub fn of(state: ClusterState, processes: Vec<ProcessReport>, now: Timestamp) -> Self {
-        let mut diagnosis = Self { state, processes, problems: Vec::new(), unchecked: Vec::new(), now };
+        let mut diagnosis = Self { state, processes, problems: Vec::new(), now };
         diagnosis.problems = checks::problems(&diagnosis);
         diagnosis
     }

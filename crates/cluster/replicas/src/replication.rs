@@ -45,10 +45,6 @@ pub trait Replication: Send + Sync + 'static {
     /// Completes once that level is at least [`FeatureLevel::FLOOR`]. Before, the mail groups refuse all reads and proposals. Cancel-safe.
     async fn reach_floor(&self);
 
-    /// Returns the feature level of the newest topology seen, if any, even if not persisted yet. For queries, which
-    /// write nothing.
-    fn known_feature_level(&self) -> Option<FeatureLevel>;
-
     /// Returns the newest topology seen, if any.
     fn known_topology(&self) -> Option<Arc<Topology>>;
 

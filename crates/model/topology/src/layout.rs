@@ -52,8 +52,7 @@ pub enum LayoutStep {
 
 impl Topology {
     /// Returns whether the feature level allows recorded leaders, placement by share, and splits.
-    #[must_use]
-    pub fn records_layout(&self) -> bool {
+    pub(crate) fn records_layout(&self) -> bool {
         self.feature_level >= FeatureLevel::PLACEMENT
     }
 

@@ -103,12 +103,6 @@ impl Replication for Replicas {
         self.slot_work().departures()
     }
 
-    fn known_feature_level(&self) -> Option<FeatureLevel> {
-        let known = self.topology_cache().get();
-        let written = Some(self.inner.formats.level()).filter(|level| *level > FeatureLevel::default());
-        known.map(|topology| topology.feature_level).max(written)
-    }
-
     fn known_topology(&self) -> Option<Arc<Topology>> {
         self.topology_cache().get()
     }

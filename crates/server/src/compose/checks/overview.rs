@@ -15,7 +15,7 @@ pub(super) fn of(cluster: &Diagnosis, shows_causes: bool) -> ClusterOverview {
     let findings = cluster.problems.iter().map(|problem| finding(problem, shows_causes));
     ClusterOverview {
         findings: findings.collect(),
-        unchecked: cluster.unchecked.clone(),
+        unchecked: Vec::new(),
         unavailable_percent: cluster.unavailable_percent(),
         nodes: nodes(cluster),
         proxies: cluster.running().filter(|process| process.has_role("proxy")).count(),

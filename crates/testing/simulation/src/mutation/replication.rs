@@ -165,10 +165,6 @@ impl Replication for MutatedReplication {
         self.inner.reach_floor().await;
     }
 
-    fn known_feature_level(&self) -> Option<FeatureLevel> {
-        self.inner.known_feature_level()
-    }
-
     fn known_topology(&self) -> Option<Arc<Topology>> {
         self.inner.known_topology()
     }
