@@ -4,6 +4,7 @@
 //! rejection for bad input; earlier checks by the leader only save a log entry.
 
 mod content;
+mod properties;
 
 use std::fmt;
 
@@ -42,6 +43,8 @@ use crate::undelete::UndeleteCommand;
 use crate::urlauth::{AccessKey, AccessKeyChange};
 use crate::virtual_mailbox::RefreshResult;
 use crate::webhook::WebhookCommand;
+
+pub use properties::Properties;
 
 /// One committed command, as stored in the Raft log.
 #[derive(Clone, PartialEq, Eq, Debug)]

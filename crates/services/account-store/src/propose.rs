@@ -2,15 +2,9 @@
 
 use futures::future::BoxFuture;
 use mailstore::GroupId;
-use mailstore::command::{
-    AccountCommand, AddressCommand, Command, Entry, InlineBlob, MailboxCommand, MessageCommand, Subject,
-};
-use mailstore::imapsieve_event::ImapSieveCommand;
-use mailstore::import::ImportCommand;
-use mailstore::import::tracked::ImportStep;
+use mailstore::command::{AccountCommand, Command, Entry, InlineBlob, MailboxCommand, Properties, Subject};
 use mailstore::policy::{ClockTrust, EntryPolicy, Guard, Origin};
 use mailstore::ports::Caller;
-use mailstore::script::ScriptCommand;
 use mailstore::support::{Attribution, HistoryItem, HistoryKind};
 use mailstore::transfer::TransferCommand;
 use mailstore::undelete::SelfServicePolicy;
@@ -20,8 +14,6 @@ use replicas::random;
 use topology::FeatureLevel;
 
 use crate::budgets::AccountLimit;
-use crate::feature_level;
-use crate::revocation::revokes;
 use crate::store::AccountStore;
 
 /// A command to commit, with everything else that goes into its entry.
@@ -110,11 +102,13 @@ impl AccountStore {
     pub fn propose(&self, proposal: Proposal) -> BoxFuture<'_, Result<Reply, StoreError>> {
         let Proposal { subject, command, request, inline_blobs, origin, guard, by } = proposal;
         Box::pin(async move {
-            feature_level::check(&command, self.feature_level())?;
             let command =
                 self.with_undelete(command.with_access_key(|| AccessKey(random(self.environment()))));
             let command = command.keeping_inbox().with_trash_allowance(self.options().trash_allowance);
-            let grows = grows(command.without_context());
+            let Properties { feature_level, grows, revokes, .. } = command.properties();
+            if self.feature_level() < FeatureLevel(feature_level) {
+                return Err(StoreError::unavailable("not every node supports this change yet"));
+            }
             let group = self.group_of_subject(&subject);
             if grows {
                 self.check_free_space(group).await?;
@@ -154,13 +148,12 @@ impl AccountStore {
             self.add_lineages(group, &mut entry).await?;
             self.encrypt_new_content(group, &mut entry).await?;
             Box::pin(self.take_out_of_packs(group, &entry)).await?;
-            let is_revocation = revokes(entry.command.without_context());
             let began = tokio::time::Instant::now();
             let reply = self.commit_with_attribution(group, entry, by).await;
             if reply.is_ok() {
                 content.pacer().note_write(began.elapsed());
             }
-            if is_revocation && reply.is_ok() {
+            if revokes && reply.is_ok() {
                 // A new password or a revoked right should survive a takeover, so wait up to two seconds for a
                 // standby. The change is committed whether or not one answers.
                 self.replication().is_on_standby(group).await;
@@ -273,115 +266,5 @@ fn check_readable(entry: &Entry) -> Result<(), StoreError> {
         Err(StoreError::limit("a saved search is nested too deeply"))
     } else {
         Ok(())
-    }
-}
-
-/// Returns whether a command adds messages, mailboxes or accounts. Other commands are allowed when the disk is nearly
-/// full: the reserve exists for them, above all for those that free space.
-fn grows(command: &Command) -> bool {
-    match command {
-        Command::Address(command) => match command {
-            AddressCommand::Reserve { .. } | AddressCommand::TakeOver { .. } => true,
-            AddressCommand::Activate { .. }
-            | AddressCommand::ActivateAlias { .. }
-            | AddressCommand::Release { .. } => false,
-        },
-        Command::Account(command) => creates_account(command),
-        Command::Mailbox(command) => match command {
-            MailboxCommand::Create { .. } => true,
-            MailboxCommand::Annotate(annotate) => {
-                annotate.changes.iter().any(|change| change.value.is_some())
-            }
-            // Subscriptions and grants are bounded per account, and RENAME creates at most a few parents.
-            MailboxCommand::Delete { .. }
-            | MailboxCommand::Rename { .. }
-            | MailboxCommand::MoveInbox { .. }
-            | MailboxCommand::Grant(_)
-            | MailboxCommand::Subscribe { .. }
-            | MailboxCommand::ChangeAccessKey(_) => false,
-        },
-        Command::Message(command) => match command {
-            MessageCommand::Append { .. }
-            | MessageCommand::Deliver(_)
-            | MessageCommand::Replace { .. }
-            | MessageCommand::Copy { .. } => true,
-            MessageCommand::Store { .. }
-            | MessageCommand::Move { .. }
-            | MessageCommand::Expunge { .. }
-            | MessageCommand::Expire(_)
-            | MessageCommand::ClaimRecent { .. }
-            | MessageCommand::PinUidls { .. }
-            | MessageCommand::RefreshVirtual(_) => false,
-        },
-        Command::Emails(command) => command.outgoing.is_some() || command.edits.add_messages(),
-        Command::Transfer(command) => match command {
-            TransferCommand::Receive { .. } => true,
-            TransferCommand::Begin(_)
-            | TransferCommand::Refuse { .. }
-            | TransferCommand::Settle { .. }
-            | TransferCommand::RecordSharing(_)
-            | TransferCommand::SharingAcknowledged { .. }
-            | TransferCommand::RemoveGrantee(_) => false,
-        },
-        Command::Script(command) => match command {
-            ScriptCommand::Put { .. } => true,
-            ScriptCommand::Delete { .. } | ScriptCommand::Rename { .. } | ScriptCommand::Activate(_) => false,
-        },
-        Command::ImapSieveEvent(command) => match command {
-            ImapSieveCommand::Trigger(_, command) => grows(command),
-            ImapSieveCommand::ScriptDecision(review) => !review.delivery.copies.is_empty(),
-            ImapSieveCommand::Settle { .. } => false,
-        },
-        Command::Import(command) => match command {
-            ImportCommand::Mailbox(_)
-            | ImportCommand::Messages { .. }
-            | ImportCommand::Script(_)
-            | ImportCommand::WithheldScript(_) => true,
-            ImportCommand::Changes { .. } => false,
-            ImportCommand::Tracked(import) => {
-                matches!(import.step, ImportStep::Open(_) | ImportStep::Messages { .. })
-            }
-        },
-        // `Outgoing` only adds reports of what it removes, the content of `Undelete` is already stored, a domain grows only
-        // with its accounts, and the others are not proposed here.
-        Command::Outgoing(_)
-        | Command::Domain(_)
-        | Command::Undelete(_)
-        | Command::Slots(_)
-        | Command::Rows(_) => false,
-    }
-}
-
-fn creates_account(command: &AccountCommand) -> bool {
-    match command {
-        AccountCommand::Create(_) => true,
-        AccountCommand::SetCredentials(_)
-        | AccountCommand::UpgradeCredentials { .. }
-        | AccountCommand::SetSuspended(_)
-        | AccountCommand::SetAddress(_)
-        | AccountCommand::AddAlias(_)
-        | AccountCommand::RemoveAlias(_)
-        | AccountCommand::SetLimits(_)
-        | AccountCommand::ChangeLimits(_)
-        | AccountCommand::SwapStorageLimit { .. }
-        | AccountCommand::Remove { .. }
-        | AccountCommand::Restore
-        | AccountCommand::Purge
-        | AccountCommand::RenewUidValidity
-        | AccountCommand::Numbering(_)
-        | AccountCommand::ChangeBackend(_)
-        | AccountCommand::SetRestoration(_)
-        | AccountCommand::FinishRestoration(..)
-        | AccountCommand::AddBodyKey(_)
-        | AccountCommand::SetDomainPolicy(..)
-        | AccountCommand::DropShares(_)
-        | AccountCommand::Border(_)
-        | AccountCommand::Pack(_)
-        | AccountCommand::Forwarding(_)
-        | AccountCommand::Members(_)
-        | AccountCommand::UpdateIndex(_)
-        | AccountCommand::Support(_)
-        | AccountCommand::Webhook(_)
-        | AccountCommand::ChangeLogin(_) => false,
     }
 }

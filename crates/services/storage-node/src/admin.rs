@@ -260,7 +260,7 @@ impl Node {
         command: Command,
         by: Attribution,
     ) -> Result<Reply, StoreError> {
-        if is_local_only(&command) {
+        if command.properties().is_local_only {
             return Err(StoreError::Unauthorized);
         }
         if let Command::Account(AccountCommand::Forwarding(change)) = &command {
@@ -339,57 +339,5 @@ impl Node {
                 self.delivery.inbound.check_forwarding(&forward).await
             }
         }
-    }
-}
-
-/// Returns whether other processes must not propose a command. Slot migration has its own service, and only the leader knows that
-/// it has read a pack back or sent an event, and where the copies of an Email are.
-#[deny(clippy::wildcard_enum_match_arm)]
-fn is_local_only(command: &Command) -> bool {
-    match command {
-        Command::Slots(_)
-        | Command::Rows(_)
-        | Command::Emails(_)
-        | Command::Account(
-            AccountCommand::Pack(_) | AccountCommand::Webhook(_) | AccountCommand::UpdateIndex(_),
-        ) => true,
-        Command::Account(
-            AccountCommand::Create(_)
-            | AccountCommand::SetCredentials(_)
-            | AccountCommand::UpgradeCredentials { .. }
-            | AccountCommand::SetSuspended(_)
-            | AccountCommand::SetAddress(_)
-            | AccountCommand::AddAlias(_)
-            | AccountCommand::RemoveAlias(_)
-            | AccountCommand::SetLimits(_)
-            | AccountCommand::ChangeLimits(_)
-            | AccountCommand::SwapStorageLimit { .. }
-            | AccountCommand::Remove { .. }
-            | AccountCommand::Restore
-            | AccountCommand::Purge
-            | AccountCommand::RenewUidValidity
-            | AccountCommand::Numbering(_)
-            | AccountCommand::ChangeBackend(_)
-            | AccountCommand::ChangeLogin(_)
-            | AccountCommand::SetRestoration(_)
-            | AccountCommand::FinishRestoration(..)
-            | AccountCommand::AddBodyKey(_)
-            | AccountCommand::SetDomainPolicy(..)
-            | AccountCommand::DropShares(_)
-            | AccountCommand::Border(_)
-            | AccountCommand::Support(_)
-            | AccountCommand::Members(_)
-            | AccountCommand::Forwarding(_),
-        )
-        | Command::Address(_)
-        | Command::Domain(_)
-        | Command::Mailbox(_)
-        | Command::Message(_)
-        | Command::Transfer(_)
-        | Command::Script(_)
-        | Command::Outgoing(_)
-        | Command::ImapSieveEvent(_)
-        | Command::Import(_)
-        | Command::Undelete(_) => false,
     }
 }

@@ -6,12 +6,11 @@ use crate::layout::{key, row};
 use crate::read;
 use mailstore::Rejection;
 use mailstore::annotation::{Annotate, AnnotationChange};
-use mailstore::border::{AccountMarks, BorderCommand, BorderError};
+use mailstore::border::{AccountMarks, BorderError};
 use mailstore::codec::proto;
 use mailstore::command::AccountCommand;
 use mailstore::forwarding::{Forwarding, ForwardingCommand, ForwardingError, VacationState, VacationSwap};
 use mailstore::limits::{FORWARD_TARGETS_MAX, TEAM_TARGETS_MAX};
-use mailstore::support::SupportCommand;
 
 pub(super) fn run(work: &mut Workspace<'_>, command: &ForwardingCommand) -> Result<(), Abort> {
     work.check_not_removed()?;
@@ -95,64 +94,8 @@ fn change(
 }
 
 /// Rejects a command that would give a team address a login or a quota.
-#[deny(clippy::wildcard_enum_match_arm)]
 pub(super) fn check_not_for_logins(work: &Workspace<'_>, command: &AccountCommand) -> Result<(), Rejection> {
-    let is_for_logins = match command {
-        AccountCommand::SetCredentials(_)
-        | AccountCommand::UpgradeCredentials { .. }
-        | AccountCommand::SetLimits(_)
-        | AccountCommand::ChangeLimits(_)
-        | AccountCommand::SwapStorageLimit { .. }
-        | AccountCommand::ChangeBackend(_)
-        | AccountCommand::ChangeLogin(_)
-        | AccountCommand::Support(
-            SupportCommand::Secure { .. }
-            | SupportCommand::SetSendingLimit(_)
-            | SupportCommand::RestoreSecured(_)
-            | SupportCommand::SwitchProtocols { .. },
-        )
-        | AccountCommand::Border(BorderCommand::SetPassword { .. } | BorderCommand::SwitchProtocols { .. }) => {
-            true
-        }
-        AccountCommand::Create(_)
-        | AccountCommand::SetSuspended(_)
-        | AccountCommand::SetAddress(_)
-        | AccountCommand::AddAlias(_)
-        | AccountCommand::RemoveAlias(_)
-        | AccountCommand::Remove { .. }
-        | AccountCommand::Restore
-        | AccountCommand::Purge
-        | AccountCommand::RenewUidValidity
-        | AccountCommand::Numbering(_)
-        | AccountCommand::SetRestoration(_)
-        | AccountCommand::FinishRestoration(..)
-        | AccountCommand::AddBodyKey(_)
-        | AccountCommand::SetDomainPolicy(..)
-        | AccountCommand::DropShares(_)
-        | AccountCommand::Pack(_)
-        | AccountCommand::Forwarding(_)
-        | AccountCommand::Members(_)
-        | AccountCommand::UpdateIndex(_)
-        | AccountCommand::Support(
-            SupportCommand::ReportSendingLimit
-            | SupportCommand::ReleaseQueue
-            | SupportCommand::PruneHistory
-            | SupportCommand::RestoreAccess { .. }
-            | SupportCommand::EndSessions,
-        )
-        | AccountCommand::Webhook(_)
-        | AccountCommand::Border(
-            BorderCommand::SetSuspended(_)
-            | BorderCommand::Remove { .. }
-            | BorderCommand::Restore
-            | BorderCommand::ReleaseDomain(_)
-            | BorderCommand::BeginRename { .. }
-            | BorderCommand::FinishRename { .. }
-            | BorderCommand::Settle(_)
-            | BorderCommand::EndRetention,
-        ) => false,
-    };
-    if is_for_logins && work.profile.marks.has(AccountMarks::TEAM) {
+    if command.properties().is_for_logins && work.profile.marks.has(AccountMarks::TEAM) {
         Err(ForwardingError::IsTeam.into())
     } else {
         Ok(())

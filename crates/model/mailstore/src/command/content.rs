@@ -5,7 +5,7 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
-use super::{AccountCommand, Command, MessageCommand, NewDelivery};
+use super::{Command, MessageCommand, NewDelivery};
 use crate::emails::edit::EditCommand;
 use crate::fallback::Fallback;
 use crate::ids::BlobId;
@@ -14,7 +14,6 @@ use crate::import::ImportCommand;
 use crate::import::tracked::{ImportStep, TrackedImport};
 use crate::message::DeliveryContent;
 use crate::message::NewMessage;
-use crate::offload::PackCommand;
 use crate::outgoing::{OutgoingCommand, OutgoingMail};
 use crate::transfer::TransferCommand;
 
@@ -60,50 +59,9 @@ impl Command {
     /// pack, which are not mail to be encrypted or backed up.
     #[must_use]
     pub fn stored_blobs(&self) -> Vec<BlobId> {
-        let Self::Account(command) = self else {
-            return self.new_blobs();
-        };
-        match command {
-            AccountCommand::Pack(PackCommand::Commit(commit)) => {
-                let summaries = commit.contents.bodies.first().map(|_| commit.contents.summaries);
-                summaries.into_iter().chain(commit.returned.iter().copied()).collect()
-            }
-            AccountCommand::Pack(PackCommand::Return(blobs)) => blobs.clone(),
-            AccountCommand::Pack(
-                PackCommand::Begin(_)
-                | PackCommand::Abandon(_)
-                | PackCommand::Forget(_)
-                | PackCommand::Report { .. },
-            )
-            | AccountCommand::Create(_)
-            | AccountCommand::SetCredentials(_)
-            | AccountCommand::UpgradeCredentials { .. }
-            | AccountCommand::SetSuspended(_)
-            | AccountCommand::SetAddress(_)
-            | AccountCommand::AddAlias(_)
-            | AccountCommand::RemoveAlias(_)
-            | AccountCommand::SetLimits(_)
-            | AccountCommand::ChangeLimits(_)
-            | AccountCommand::SwapStorageLimit { .. }
-            | AccountCommand::Remove { .. }
-            | AccountCommand::Restore
-            | AccountCommand::Purge
-            | AccountCommand::RenewUidValidity
-            | AccountCommand::Numbering(_)
-            | AccountCommand::ChangeBackend(_)
-            | AccountCommand::ChangeLogin(_)
-            | AccountCommand::SetRestoration(_)
-            | AccountCommand::FinishRestoration(..)
-            | AccountCommand::AddBodyKey(_)
-            | AccountCommand::SetDomainPolicy(..)
-            | AccountCommand::DropShares(_)
-            | AccountCommand::Border(_)
-            | AccountCommand::Forwarding(_)
-            | AccountCommand::Members(_)
-            | AccountCommand::UpdateIndex(_)
-            | AccountCommand::Support(_)
-            | AccountCommand::Webhook(_) => self.new_blobs(),
-        }
+        let mut blobs = self.new_blobs();
+        blobs.extend(self.properties().pack_blobs);
+        blobs
     }
 
     /// Returns mutable references to the ids of [`new_blobs`](Self::new_blobs), for callers that store the content in

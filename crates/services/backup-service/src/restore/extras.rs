@@ -125,7 +125,7 @@ impl Restorer {
             if current == Some(&part) || target.withholds(&what) {
                 continue;
             }
-            if is_secured && what.outlives_password(&part) {
+            if is_secured && what.properties(Some(&part)).outlives_password {
                 target.note(&format!("{what}: {LEFT_OUT}"));
                 continue;
             }

@@ -57,67 +57,55 @@ pub(super) enum Setting {
     Annotation(Option<MailboxName>, EntryName),
 }
 
+/// How a restore and a catch-up treat a setting.
+pub(super) struct Properties {
+    /// When a catch-up merges the setting; `None` if it is not merged by comparing its values.
+    pub(super) stage: Option<Stage>,
+    /// Whether the setting would serve a thief after a new password. Securing the account ends such settings.
+    pub(super) outlives_password: bool,
+}
+
 impl Setting {
-    /// Returns when a catch-up merges it; `None` if it is not merged by comparing its values.
-    pub(super) fn stage(&self, is_present: bool) -> Option<Stage> {
+    /// Returns the properties of the setting with this value, or without any.
+    pub(super) fn properties(&self, value: Option<&Part>) -> Properties {
+        let settings = |outlives_password| Properties { stage: Some(Stage::Settings), outlives_password };
+        let access = Properties { stage: Some(Stage::Access), outlives_password: false };
         match self {
             Self::Password
             | Self::TemporaryPassword
-            | Self::AppPassword(_)
             | Self::LoginRules
             | Self::CustomerProtocols
-            | Self::Suspension => Some(Stage::Access),
+            | Self::Suspension => access,
+            Self::AppPassword(_) => Properties { outlives_password: true, ..access },
             // Its removal may free the address of a new account.
-            Self::Alias(_) if is_present => Some(Stage::Access),
+            Self::Alias(_) if value.is_some() => access,
             Self::Alias(_)
             | Self::Quota
             | Self::SendingLimit
-            | Self::Forward
-            | Self::Vacation
-            | Self::TeamTargets
-            | Self::Script(_)
-            | Self::ActiveScript
             | Self::VirtualMailbox(_)
-            | Self::Subscription(_)
-            | Self::Annotation(..) => Some(Stage::Settings),
-            // After a cutover, users must find their mail.
-            Self::Home => Some(Stage::Mail),
-            Self::Secured | Self::LastLogin | Self::LastUse | Self::Rights(..) | Self::Member(..) => None,
-        }
-    }
-
-    /// Returns whether the setting would serve a thief after a new password, with this value. Securing the account ends those.
-    pub(super) fn outlives_password(&self, value: &Part) -> bool {
-        match self {
-            Self::AppPassword(_)
-            | Self::Forward
-            | Self::Vacation
-            | Self::TeamTargets
-            | Self::ActiveScript => true,
+            | Self::Subscription(_) => settings(false),
+            Self::Forward | Self::Vacation | Self::TeamTargets | Self::ActiveScript => settings(true),
             Self::Script(_) => {
-                !matches!(value.commands(), [Command::Import(ImportCommand::WithheldScript(_))])
+                let is_withheld = matches!(
+                    value.map(Part::commands),
+                    Some([Command::Import(ImportCommand::WithheldScript(_))])
+                );
+                settings(!is_withheld)
             }
-            Self::Rights(..) => matches!(value, Part::Grant(grant) if grant.rights != Rights::NONE),
-            Self::Annotation(_, entry) => passes_mail_on(entry),
-            Self::Password
-            | Self::TemporaryPassword
-            | Self::LoginRules
-            | Self::CustomerProtocols
-            | Self::Suspension
-            | Self::Secured
-            | Self::LastLogin
-            | Self::LastUse
-            | Self::Quota
-            | Self::SendingLimit
-            | Self::Alias(_)
-            | Self::Home
-            | Self::VirtualMailbox(_)
-            | Self::Member(..)
-            | Self::Subscription(_) => false,
+            Self::Annotation(_, entry) => settings(passes_mail_on(entry)),
+            // After a cutover, users must find their mail.
+            Self::Home => Properties { stage: Some(Stage::Mail), outlives_password: false },
+            Self::Rights(..) => Properties {
+                stage: None,
+                outlives_password: matches!(value, Some(Part::Grant(grant)) if grant.rights != Rights::NONE),
+            },
+            Self::Secured | Self::LastLogin | Self::LastUse | Self::Member(..) => {
+                Properties { stage: None, outlives_password: false }
+            }
         }
     }
 
-    /// Returns the command that removes it from the present account, or a rejection if no command does.
+    /// Returns the command that removes the setting from the present account, or a rejection if no command does.
     pub(super) fn unset(&self, target: &Target) -> Result<Command, StoreError> {
         let forwarding = |command| Command::Account(AccountCommand::Forwarding(command));
         Ok(match self.clone() {

@@ -5,7 +5,7 @@ mod takeover;
 use std::time::Duration;
 
 use consensus::NodeId;
-use mailstore::ports::{Administration, TransferRequest};
+use mailstore::ports::{Administration, TenantAdministration, TransferRequest};
 use mailstore::transfer::TransferKind;
 use mailstore::undelete::DeletedQuery;
 use mailstore::{AccountId, GroupId, Uid};
@@ -14,6 +14,7 @@ use tokio::time::sleep;
 use topology::{Command, DEFAULT_SITE, NodeState, SiteChange};
 
 use crate::cluster_fixture::ClusterFixture;
+use crate::members::{SUPPORT, change_members, shared_account};
 use crate::offload::noise;
 use crate::slots_fixture::{name, until};
 use crate::support::{DEMO, PASSWORD, by_address, everything, inbox, no_flags};
@@ -184,6 +185,22 @@ async fn a_revocation_waits_for_the_standby_but_not_for_one_that_is_behind() {
     assert!(2 * SECOND <= waited && waited < 3 * SECOND, "{waited:?}");
     sleep(5 * SECOND).await;
     assert!(time_to_suspend().await < SECOND);
+}
+
+#[tokio::test(start_paused = true)]
+async fn removing_a_member_waits_for_the_standby() {
+    let fixture = ClusterFixture::with_two_sites().await;
+    let router = fixture.world.router();
+    let test = async {
+        tokio::task::yield_now().await;
+        router.shared_account_add(shared_account(SUPPORT, &[DEMO])).await.expect("an account");
+        sleep(5 * SECOND).await;
+        fixture.world.cut_sites(Cut::Silent);
+        let began = tokio::time::Instant::now();
+        change_members(&router, SUPPORT, &[], &[DEMO]).await;
+        assert!(began.elapsed() >= 2 * SECOND, "{:?}", began.elapsed());
+    };
+    fixture.world.with_maintenance(Box::pin(test)).await;
 }
 
 #[tokio::test(start_paused = true)]

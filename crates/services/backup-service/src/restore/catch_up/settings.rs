@@ -62,7 +62,7 @@ impl CatchUp<'_> {
         for name in &names {
             let [new, old] = [&abandoned, &present].map(|settings| settings.get(name));
             let at_fork = at_fork.as_ref().map(|settings| settings.get(name).map(comparable));
-            if name.stage(old.is_some()) == Some(stage)
+            if name.properties(old).stage == Some(stage)
                 && merge::is_due(
                     target,
                     &name.to_string(),
@@ -71,7 +71,7 @@ impl CatchUp<'_> {
                     &old.map(comparable),
                 )
             {
-                if is_secured && new.is_some_and(|new| name.outlives_password(new)) {
+                if is_secured && new.is_some() && name.properties(new).outlives_password {
                     target.conflict(format!("{name}: {LEFT_OUT}"));
                 } else {
                     self.replace_and_report(target, name, old, new).await?;
