@@ -127,28 +127,13 @@ fn describe_first_expiry(first_to_expire: Option<(String, &CertificateView)>) ->
 fn describe_level(topology: &Topology) -> String {
     let level = topology.feature_level;
     let possible = topology.feature_level_possible();
-    if level < FeatureLevel::FLOOR {
-        let cause = match nodes_below(FeatureLevel::FLOOR, topology) {
-            Some(nodes) => format!("which is held back by {nodes}"),
-            None => "to which the storage nodes are raising it".to_owned(),
-        };
-        format!("{}; no mail is served below {}, {cause}", level.0, FeatureLevel::FLOOR.0)
+    if let Some(why) = topology.below_floor() {
+        format!("{}; {why}", level.0)
     } else if possible > level {
         format!("{}; all nodes support {} (cluster finalize-upgrade)", level.0, possible.0)
     } else {
         level.0.to_string()
     }
-}
-
-/// Names the nodes that do not support a level, with their versions. Lost nodes do not count.
-fn nodes_below(level: FeatureLevel, topology: &Topology) -> Option<String> {
-    let names: BTreeSet<String> = topology
-        .nodes
-        .values()
-        .filter(|node| node.state != NodeState::Lost && node.feature_level_max < level)
-        .map(|node| format!("{} ({})", node.name, node.version))
-        .collect();
-    (!names.is_empty()).then(|| names.into_iter().collect::<Vec<_>>().join(", "))
 }
 
 fn describe_balancing(state: &ClusterState) -> &'static str {
@@ -245,14 +230,14 @@ async fn finalize(
     let topology = announced(service).await?;
     let level = topology.feature_level;
     let possible = topology.feature_level_possible();
-    let highest = topology
-        .nodes
-        .values()
-        .filter(|node| node.state != NodeState::Lost)
-        .map(|node| node.feature_level_max)
-        .max()
-        .unwrap_or(level);
-    if let Some(behind) = nodes_below(highest, &topology) {
+    let present = topology.nodes.values().filter(|node| node.state != NodeState::Lost);
+    let highest = present.clone().map(|node| node.feature_level_max).max().unwrap_or(level);
+    let behind: BTreeSet<String> = present
+        .filter(|node| node.feature_level_max < highest)
+        .map(|node| format!("{} ({})", node.name, node.version))
+        .collect();
+    if !behind.is_empty() {
+        let behind = behind.into_iter().collect::<Vec<_>>().join(", ");
         writeln!(console.errors, "facteur: level {} is held back by {behind}", highest.0)?;
     }
     if possible > level {

@@ -269,7 +269,7 @@ async fn status_below_the_floor_names_the_node_until_it_is_declared_lost() {
     let cluster = FakeCluster::held_back();
     let text = run_on(&cluster, "cluster status").await;
     assert!(
-        text.contains(" 15; no mail is served below 16, which is held back by node-3 (0.1.0)\n"),
+        text.contains(" 15; this version serves no mail") && text.contains("held back by node-3\n"),
         "{text}"
     );
     let text = run_on(&cluster, "cluster members").await;
@@ -277,10 +277,7 @@ async fn status_below_the_floor_names_the_node_until_it_is_declared_lost() {
     let text = run_on(&cluster, "node replace node-3 --yes").await;
     assert!(text.contains("node-3 is marked as lost"), "{text}");
     let text = run_on(&cluster, "cluster status").await;
-    assert!(
-        text.contains(" 15; no mail is served below 16, to which the storage nodes are raising it\n"),
-        "{text}"
-    );
+    assert!(text.contains("at level 15, which is being raised\n"), "{text}");
 }
 
 /// Every command that prompts for confirmation, the confirming answer, and the exit code without a terminal. A command
