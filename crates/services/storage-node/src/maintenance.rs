@@ -154,10 +154,13 @@ impl Node {
         Ok(())
     }
 
-    /// Runs the node's background tasks until the token is cancelled. The router reaches the groups that other nodes
-    /// lead.
+    /// Runs the node's background tasks from the floor of the feature level on, until the token is cancelled. The router reaches
+    /// the groups that other nodes lead.
     pub async fn maintain(self, router: AccountRouter, stop: CancellationToken) {
         let _router_guard = self.store.install_router(router.clone());
+        if stop.run_until_cancelled(Box::pin(self.wait_for_floor())).await.is_none() {
+            return;
+        }
         let delivery = &self.delivery;
         let due = &self.queues_due;
         let mut runner = self.runner();
@@ -200,6 +203,16 @@ impl Node {
             delivery.webhooks.run(due, &stop),
             delivery.outbox.run(due, &router, &stop)
         );
+    }
+
+    /// Waits for the floor, and meanwhile logs the failures of the jobs that run below it.
+    async fn wait_for_floor(&self) {
+        // Both branches are cancel-safe.
+        tokio::select! {
+            biased;
+            () = self.store.replication().reach_floor() => {}
+            () = self.jobs().keep_logging() => {}
+        }
     }
 
     /// Returns the outcomes of the node's periodic jobs.

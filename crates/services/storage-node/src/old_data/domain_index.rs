@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use jobs::{JobName, NEVER, Round, Runner, Schedule};
 use mailstore::StoreError;
-use replicas::Replication;
-use topology::{Command, FeatureLevel};
+use topology::Command;
 
 use crate::membership::Membership;
 
@@ -29,8 +28,7 @@ impl Membership {
         if known.has_domain_index && known.has_domain_links {
             return Ok(NEVER);
         }
-        // Unlike the mail jobs, the tasks of the membership also run below the floor.
-        if !self.replicas.leads_topology() || self.replicas.feature_level() < FeatureLevel::FLOOR {
+        if !self.replicas.leads_topology() {
             return Ok(POLL_INTERVAL);
         }
         let router = self.node.store.router()?;
