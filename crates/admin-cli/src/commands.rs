@@ -40,7 +40,6 @@ pub(crate) mod undelete;
 
 use std::path::Path;
 
-use mailstore::StoreError;
 use mailstore::ports::AccountSelector;
 
 use crate::console::Console;
@@ -61,14 +60,6 @@ fn read(file: &Path, console: &mut Console<'_>) -> Result<Vec<u8>, CliError> {
 fn read_text(file: &Path, console: &mut Console<'_>) -> Result<String, CliError> {
     let decoded = crate::account_file::text::decode(&read(file, console)?, None);
     decoded.map(|decoded| decoded.text).map_err(|error| invalid(format!("{}: {error}", file.display())))
-}
-
-/// Converts an error, and shows the reason of a refused request as it is.
-fn refused(error: StoreError) -> CliError {
-    match error {
-        StoreError::Limit(reason) => invalid(reason.to_string()),
-        other => other.into(),
-    }
 }
 
 fn invalid(message: String) -> CliError {

@@ -331,14 +331,11 @@ impl CliError {
     }
 }
 
-/// Explains an error whose own text is part of the wire format, or is too general for an administrator.
+/// Explains an error whose own text is too general for an administrator.
 fn explain(error: &StoreError) -> String {
     let explanation = match error {
-        StoreError::Unavailable(Outage::NoBackups) => {
-            "backups are not enabled: `backup.destination` is not set"
-        }
-        StoreError::Unavailable(Outage::NoSuchCluster) => {
-            "the destination has no backups of that cluster; `facteur backup list` shows the clusters that it has"
+        StoreError::Unavailable(outage @ (Outage::NoBackups | Outage::NoSuchCluster)) => {
+            return outage.to_string();
         }
         StoreError::NoSpace => {
             "no space left: a storage node's disk has reached its reserve (`storage.reserve_bytes`, `storage.reserve_percent`); \
@@ -376,8 +373,10 @@ fn exit_of_store(error: &StoreError) -> Exit {
         | StoreError::NoSpace
         | StoreError::OutcomeUnknown
         | StoreError::OffloadUnavailable
-        | StoreError::Limit(_) => Exit::TemporaryFailure,
-        StoreError::AmbiguousAddress(_) => Exit::Data,
+        | StoreError::SourceUnavailable(_) => Exit::TemporaryFailure,
+        StoreError::Limit(limit) if limit.is_temporary() => Exit::TemporaryFailure,
+        StoreError::Limit(_) => Exit::CannotCreate,
+        StoreError::Refused(_) => Exit::Data,
         StoreError::ContentUnavailable | StoreError::Internal(_) => Exit::Internal,
     }
 }
@@ -487,6 +486,8 @@ fn exit_of_connection(error: &RpcError) -> Exit {
 
 #[cfg(test)]
 mod tests {
+    use mailstore::{ReachedLimit, Refusal, SourceOutage};
+
     use super::*;
 
     #[test]
@@ -511,6 +512,10 @@ mod tests {
             (StoreError::Rejected(Rejection::NoSuchMailbox), 65),
             (StoreError::Rejected(Rejection::Secret), 65),
             (StoreError::Rejected(Rejection::OutcomeUnknown), 75),
+            (Refusal::UntrustedScript.into(), 65),
+            (ReachedLimit::SavedSearchDepth.into(), 73),
+            (ReachedLimit::UploadBudget.into(), 75),
+            (SourceOutage::Timeout.into(), 75),
             (StoreError::Unauthorized, 77),
             (StoreError::unavailable("no leader"), 69),
             (StoreError::NotLeader { hint: None }, 75),

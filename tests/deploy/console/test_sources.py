@@ -13,15 +13,11 @@ from .texts import SOURCES, scripts
 
 LANGUAGES = sorted((SOURCES / "languages").glob("*.json"))
 VALUE = re.compile(r"\{\w*\}")
-# What users read in the history, and the causes for which their changes are refused.
+# What users read in the history.
 SERVER_SOURCES = {
     "model/mailstore-engine/src/apply/history/settings.rs": r'"([a-zA-Z{][^"\n]*)"',
     "model/mailstore-engine/src/apply/history/mail.rs": r'with_detail\("(.*?)"',
     "services/authentication/src/login/attempt.rs": r'(?:=> |with_detail\(|Alias, )"(.*?)"',
-    "model/mailstore/src/border.rs": r'#\[error\(\s*"(.*?)"',
-    "model/mailstore/src/domain.rs": r'#\[error\(\s*"(.*?)"',
-    "model/mailstore/src/forwarding.rs": r'(?:#\[error\(\s*|Err\()"(.*?)"',
-    "model/mailstore/src/login.rs": r'#\[error\("(.*?app password.*?)"',
 }
 
 
@@ -68,10 +64,37 @@ def test_language_has_the_texts_of_the_server(file: Path) -> None:
 @pytest.mark.parametrize("file", LANGUAGES, ids=lambda file: file.stem)
 def test_server_still_has_the_texts_of_the_language(file: Path) -> None:
     sources = "".join(rust_source(source) for source in (ROOT / "crates").glob("*/*/src/**/*.rs"))
-    # The page and the inventory put these together.
-    composed = ("that is", "the server answered", "disabled ", "changed for anyone")
+    # The inventory puts these together.
+    composed = ("disabled ", "changed for anyone")
     texts = [text for text in json.loads(file.read_text())["server"] if not text.startswith(composed)]
     assert [text for text in texts if not all(part in sources for part in VALUE.split(text))] == []
+
+
+@pytest.mark.parametrize("file", LANGUAGES, ids=lambda file: file.stem)
+def test_language_has_the_reasons_of_errors(file: Path) -> None:
+    errors = json.loads(file.read_text())["errors"]
+    source = rust_source(ROOT / "crates/model/mailstore/src/error/reason.rs")
+    causes = re.findall(r'^ {8}\w.* = "(\w+)",\s+"(.*)";', source, re.M)
+    assert causes
+    for code, english in causes:
+        assert len(VALUE.findall(errors[code])) == len(VALUE.findall(english)), code
+    # The rejections from this one on concern administration, and the earlier ones mostly mail protocols.
+    codes = rejections()
+    assert set(codes[codes.index("no_such_app_password") :]) - set(errors) == set()
+
+
+@pytest.mark.parametrize("file", LANGUAGES, ids=lambda file: file.stem)
+def test_server_still_has_the_reasons_of_the_language(file: Path) -> None:
+    crates = [ROOT / "crates/model/mailstore/src", SOURCES.parent / "src"]
+    sources = "".join(rust_source(source) for crate in crates for source in crate.glob("**/*.rs"))
+    known = {*re.findall(r'"(\w+)"', sources), *rejections()}
+    assert set(json.loads(file.read_text())["errors"]) - known == set()
+
+
+def rejections() -> list[str]:
+    """The codes of the state machine's rejections, in the order of their definition."""
+    definitions = (ROOT / "proto/facteur/mailstore/v1/reply.proto").read_text()
+    return [name.lower() for name in re.findall(r"REJECTION_(\w+) =", definitions)]
 
 
 def rust_source(file: Path) -> str:

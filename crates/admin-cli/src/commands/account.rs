@@ -25,7 +25,7 @@ use super::migration::{self, MigrationCommand};
 use super::quota::{LimitArguments, given_limits, warn_of_zero, write_quota_cells};
 use super::rename::{self, RenameArguments};
 use super::support::{self, SupportCommand};
-use super::{domain, invalid, named, refused};
+use super::{domain, invalid, named};
 use crate::arguments::addresses::{AccountArgument, parse_domain, parse_member, parse_new_address};
 use crate::arguments::consent::{Answer, ConsentArguments};
 use crate::arguments::examples;
@@ -177,7 +177,7 @@ pub(crate) async fn run(
                     limits,
                     idempotency_key: None,
                 };
-                let id = service.shared_account_add(account).await.map_err(refused)?;
+                let id = service.shared_account_add(account).await?;
                 return print_added(&address, id, format, console);
             }
             let account = AccountAdd {

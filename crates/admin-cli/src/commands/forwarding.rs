@@ -155,7 +155,7 @@ pub(crate) async fn vacation(
                 start: arguments.from,
                 end: arguments.until,
             };
-            (Some(vacation.checked().map_err(|cause| invalid(cause.to_owned()))?), "Set")
+            (Some(vacation.checked().map_err(StoreError::Refused)?), "Set")
         }
         VacationCommand::Remove(_) => (None, "Removed"),
         VacationCommand::Show(_) => {

@@ -5,7 +5,6 @@ use clap::Args;
 use mailstore::ports::Administration;
 use mailstore::support::{HistoryKind, HistoryQuery};
 
-use super::refused;
 use crate::arguments::addresses::AccountArgument;
 use crate::arguments::point_in_time::parse_millis;
 use crate::arguments::size::human;
@@ -69,7 +68,7 @@ pub(super) async fn run(
         after: None,
         limit,
     };
-    let history = History::from(service.account_history(&account.account, &query).await.map_err(refused)?);
+    let history = History::from(service.account_history(&account.account, &query).await?);
     if format == Format::Json {
         return Ok(json::write_value(console.output, &history)?);
     }

@@ -10,7 +10,7 @@ use mailstore::ports::{AccountPage, AccountScope, AccountSelector, Administratio
 use mailstore::support::{MailSelection, RemovalRequest, RemovalStep};
 use serde_json::json;
 
-use super::{invalid, refused};
+use super::invalid;
 use crate::arguments::addresses::{parse_account, parse_domain};
 use crate::arguments::point_in_time::parse_millis;
 use crate::arguments::size::human;
@@ -119,7 +119,7 @@ pub(crate) async fn run(
             remove(RemoveArguments::clone(arguments), format, service, console).await
         }
         MailCommand::Undo { id, scope } => {
-            let steps = service.mail_undo(&scope.scope(), id.clone()).await.map_err(refused)?;
+            let steps = service.mail_undo(&scope.scope(), id.clone()).await?;
             let totals = follow(steps, false, console).await?;
             report(&totals, Some(id), &format!("Restored {}.", amount(&totals)), format, console)?;
             match (totals.messages, totals.gone) {
@@ -160,7 +160,7 @@ async fn remove(
         may_evict: arguments.evict,
         id: id.clone(),
     };
-    let steps = service.mail_remove(&arguments.scope.scope(), request).await.map_err(refused)?;
+    let steps = service.mail_remove(&arguments.scope.scope(), request).await?;
     if arguments.expect.is_none() {
         let totals = follow(steps, true, console).await?;
         if format == Format::Table {
@@ -190,7 +190,7 @@ async fn follow(
     let mut line = StatusLine::begin(console);
     let mut earlier = Removal::default();
     let mut last = Removal::default();
-    while let Some(step) = steps.try_next().await.map_err(refused)? {
+    while let Some(step) = steps.try_next().await? {
         let is_last = step.is_count == is_count;
         let label = if step.is_count { "counted" } else { "done" };
         if let Some(failure) = &step.failure

@@ -6,7 +6,7 @@ use mailstore::members::MemberEntry;
 use mailstore::ports::Administration;
 use serde::Serialize;
 
-use super::{named, refused};
+use super::named;
 use crate::arguments::addresses::{AccountArgument, parse_member};
 use crate::console::Console;
 use crate::error::CliError;
@@ -73,7 +73,7 @@ pub(crate) async fn run(
             service.member_change(account, Vec::new(), arguments.members.clone()).await
         }
     };
-    changed.map_err(refused)?;
+    changed?;
     confirm(format, console, &format!("Changed the members of {}.", named(account)))
 }
 

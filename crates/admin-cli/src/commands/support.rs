@@ -7,7 +7,7 @@ use mailstore::ports::{AccountSelector, Administration};
 
 use super::account::{PasswordWarning, explain_secret_error};
 use super::history::{self, HistoryArguments};
-use super::{named, refused};
+use super::named;
 use crate::arguments::addresses::AccountArgument;
 use crate::console::Console;
 use crate::error::CliError;
@@ -97,7 +97,7 @@ async fn secure(
     let secret = is_needed.then(|| password::secret(secret, console)).transpose()?;
     let mut ended = service.account_secure(account, secret.clone()).await.map_err(|error| match &secret {
         Some(secret) => explain_secret_error(error, secret),
-        None => refused(error),
+        None => error.into(),
     })?;
     let name = named(account);
     let is_external = ended.has_external_password;

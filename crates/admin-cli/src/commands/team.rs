@@ -16,7 +16,7 @@ use mailstore::target::TargetList;
 use mailstore::{Rejection, StoreError};
 use serde::Serialize;
 
-use super::{domain, invalid, named, read_text, refused};
+use super::{domain, invalid, named, read_text};
 use crate::arguments::addresses::{parse_account, parse_domain, parse_new_address, parse_target};
 use crate::arguments::consent::{Answer, ConsentArguments};
 use crate::console::Console;
@@ -203,7 +203,7 @@ async fn convert(
         &format!("{name} will keep its mail, and its members will get no copies of their own. This cannot be undone."),
         Answer::Open(&name),
     )?;
-    service.team_convert(&account).await.map_err(refused)?;
+    service.team_convert(&account).await?;
     let members = counted(service.member_list(&account).await?.len(), "member");
     let forward = service.account_show(&account).await?.forwarding.forward;
     let targets = TargetList::from(&forward.targets).targets;

@@ -1,11 +1,11 @@
 //! An account's settings and history as one JSON object, for a complete export.
 
 use admin_access::reports::{History, Inventory};
-use mailstore::StoreError;
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::query::AccountInfo;
 use mailstore::support::HistoryQuery;
 use mailstore::target::TargetList;
+use mailstore::{Refusal, StoreError};
 use serde_json::{Map, Value, json};
 
 use crate::output::views::{AccountView, AppPasswordView, ScriptView, time};
@@ -48,7 +48,7 @@ pub async fn describe_account(
 /// Returns `None` for a report that this cluster does not keep, because it is switched off.
 fn if_kept<T>(report: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
     match report {
-        Err(StoreError::Limit(_)) => Ok(None),
+        Err(StoreError::Refused(Refusal::HistoryOff)) => Ok(None),
         report => report.map(Some),
     }
 }

@@ -233,7 +233,7 @@ fn address(text: &str) -> Address {
 /// An earlier start may have made the change, or the settings may rule it out.
 fn unless_refused<T>(outcome: Result<T, StoreError>) -> Result<(), StoreError> {
     match outcome {
-        Ok(_) | Err(StoreError::Rejected(_) | StoreError::Limit(_)) => Ok(()),
+        Ok(_) | Err(StoreError::Rejected(_) | StoreError::Refused(_) | StoreError::Limit(_)) => Ok(()),
         Err(error) => Err(error),
     }
 }

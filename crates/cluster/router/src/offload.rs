@@ -72,8 +72,7 @@ impl Router {
             if let Some((node, cause)) =
                 replicas.into_iter().find_map(|(node, access)| Some((node, access.ok()?.stalled_by?)))
             {
-                let text = format!("the disk of {node} is close to its reserve, and {cause}");
-                return Err(ReachedLimit::Described(text.into()).into());
+                return Err(ReachedLimit::OffloadingStalled { node: node.into(), cause: cause.into() }.into());
             }
             tokio::time::sleep(PAUSE).await;
         }

@@ -36,7 +36,8 @@ impl Reason {
             | StoreError::OutcomeUnknown
             | StoreError::ContentUnavailable
             | StoreError::OffloadUnavailable
-            | StoreError::AmbiguousAddress(_)
+            | StoreError::Refused(_)
+            | StoreError::SourceUnavailable(_)
             | StoreError::Internal(_) => None,
         }
     }
@@ -146,7 +147,7 @@ mod tests {
         assert_eq!(reason(StoreError::Overloaded), Some(Reason::Busy));
         let full = reason(Rejection::OverQuota.into());
         assert_eq!(full, Some(Reason::AccountFull(account(1))));
-        assert_eq!(reason(StoreError::limit("x")), Some(Reason::Limit(ReachedLimit::Described("x".into()))));
+        assert_eq!(reason(ReachedLimit::SearchTime.into()), Some(Reason::Limit(ReachedLimit::SearchTime)));
         assert_eq!(reason(Rejection::NoSuchMailbox.into()), None);
     }
 }

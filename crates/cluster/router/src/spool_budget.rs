@@ -5,7 +5,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use mailstore::backend::BackendServer;
-use mailstore::{AccountId, StoreError};
+use mailstore::{AccountId, ReachedLimit, StoreError};
 use parking_lot::Mutex;
 
 use crate::spool::SpoolOptions;
@@ -100,7 +100,7 @@ impl SpoolReservation {
     /// Grows the reservation to cover `bytes`.
     ///
     /// # Errors
-    /// [`StoreError::Limit`] with the name of the exceeded setting.
+    /// [`ReachedLimit::Spool`] with the name of the exceeded setting.
     pub(crate) fn grow_to(&mut self, bytes: u64) -> Result<(), StoreError> {
         let more = bytes.div_ceil(UNIT_BYTES).saturating_sub(self.units);
         if more == 0 {
@@ -110,12 +110,12 @@ impl SpoolReservation {
         let own = taken.by.get(&self.holder).copied().unwrap_or(0);
         let (share, setting) = self.budget.share(self.holder);
         if own + more > share {
-            return Err(StoreError::limit(setting));
+            return Err(exceeded(setting));
         }
         let backend_units = taken.backend_units + self.holder.backend_units(more);
         let backend_units_max = (self.budget.units_max / 2).max(self.budget.account_units_max);
         if taken.units + more > self.budget.units_max || backend_units > backend_units_max {
-            return Err(StoreError::limit("limits.spool_bytes_max"));
+            return Err(exceeded("limits.spool_bytes_max"));
         }
         taken.backend_units = backend_units;
         taken.units += more;
@@ -136,6 +136,10 @@ impl Drop for SpoolReservation {
             _ => taken.by.insert(self.holder, left),
         };
     }
+}
+
+fn exceeded(setting: &str) -> StoreError {
+    ReachedLimit::Spool { setting: setting.into() }.into()
 }
 
 #[cfg(test)]
@@ -166,7 +170,7 @@ mod tests {
             Ok::<_, StoreError>(reservation)
         };
         let first = take(account(1), 3 * MIB).expect("within the share");
-        let refused = |setting| Some(StoreError::limit(setting));
+        let refused = |setting| Some(exceeded(setting));
         let beyond = take(account(1), 2 * MIB).err();
         assert_eq!(beyond, refused("limits.spool_bytes_per_account_max"));
         let delivered = take(SpoolOwner::Deliveries, 6 * MIB).expect("others are served");

@@ -40,11 +40,12 @@ pub(crate) fn without_details(status: Status) -> Status {
 
 fn code(error: &StoreError) -> Code {
     match error {
-        StoreError::Rejected(_) | StoreError::AmbiguousAddress(_) => Code::FailedPrecondition,
+        StoreError::Rejected(_) | StoreError::Refused(_) => Code::FailedPrecondition,
         StoreError::Unauthorized => Code::PermissionDenied,
         StoreError::Unavailable(_)
         | StoreError::NotLeader { .. }
         | StoreError::WrongGroup { .. }
+        | StoreError::SourceUnavailable(_)
         | StoreError::OffloadUnavailable => Code::Unavailable,
         StoreError::Overloaded | StoreError::NoSpace | StoreError::Limit(_) => Code::ResourceExhausted,
         StoreError::OutcomeUnknown => Code::DeadlineExceeded,
@@ -110,7 +111,7 @@ pub(crate) fn decoded<T: Wire<P>, P>(wire: P) -> Result<T, StoreError> {
 mod tests {
     use std::sync::Arc;
 
-    use mailstore::Rejection;
+    use mailstore::{ReachedLimit, Refusal, Rejection, SourceOutage};
 
     use super::*;
 
@@ -125,7 +126,9 @@ mod tests {
             StoreError::WrongGroup { epoch: 7, group: Some(mailstore::GroupId(3)) },
             StoreError::Overloaded,
             StoreError::NoSpace,
-            StoreError::limit("a saved search is nested too deeply"),
+            ReachedLimit::SavedSearchDepth.into(),
+            Refusal::NotAMember { address: "anna@example.org".into() }.into(),
+            SourceOutage::Timeout.into(),
             StoreError::OutcomeUnknown,
             StoreError::ContentUnavailable,
             StoreError::OffloadUnavailable,
@@ -134,6 +137,13 @@ mod tests {
         for error in errors {
             assert_eq!(store_error(&status(&error)), error);
         }
+    }
+
+    #[test]
+    fn status_code_tells_a_refusal_from_a_limit_and_an_outage() {
+        assert_eq!(status(&Refusal::InvalidCursor.into()).code(), Code::FailedPrecondition);
+        assert_eq!(status(&ReachedLimit::SearchTime.into()).code(), Code::ResourceExhausted);
+        assert_eq!(status(&SourceOutage::Timeout.into()).code(), Code::Unavailable);
     }
 
     #[test]

@@ -1268,6 +1268,12 @@ pub struct MailboxChanged {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoreError {
+    /// With `unavailable` or `limit`: the cause, and the variable parts of its text. The cause also tells a limit from a refusal and from
+    /// an outage of an identity source, which are all sent as `limit`. Version 0.6.0 sends only the text.
+    #[prost(string, tag = "13")]
+    pub code: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "14")]
+    pub values: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(oneof = "store_error::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub kind: ::core::option::Option<store_error::Kind>,
 }

@@ -546,6 +546,11 @@ pub struct RemovalStep {
     /// In a count: the end of the selected period, which is the time of the count unless the selection has one.
     #[prost(uint64, optional, tag = "13")]
     pub before: ::core::option::Option<u64>,
+    /// If an error is the `failure`: its code, and the variable parts of its text.
+    #[prost(string, optional, tag = "14")]
+    pub failure_code: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "15")]
+    pub failure_values: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The matching messages of one sender.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

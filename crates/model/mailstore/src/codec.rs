@@ -13,6 +13,7 @@ mod delivery;
 mod domain;
 mod emails;
 mod entry;
+mod error;
 #[doc(hidden)]
 pub mod field;
 mod forwarding;
@@ -63,6 +64,7 @@ use crate::transfer::TransferState;
 use crate::uid_set::UidSet;
 use crate::urlauth::{UrlAuth, UrlAuthMessage};
 
+pub(crate) use error::rejection_code;
 #[doc(hidden)]
 pub use import::UidRuns;
 pub use search::{decode_threads, encode_threads};

@@ -422,24 +422,6 @@ pub struct NewDelivery {
 }
 
 impl NewDelivery {
-    /// Returns whether the delivery does more than store the message in mailboxes.
-    #[must_use]
-    pub fn has_side_effects(&self) -> bool {
-        !self.tracking_records.is_empty()
-            || !self.outgoing.is_empty()
-            || self.grace_bytes > 0
-            || self.quota_warning.is_some()
-            || self.beyond_quota
-            || self.failed_script.is_some()
-            || self.has_fallbacks()
-    }
-
-    /// Returns whether the delivery queues an action with a [`Fallback`].
-    #[must_use]
-    pub fn has_fallbacks(&self) -> bool {
-        !self.shared_copies.is_empty() || self.outgoing.iter().any(|mail| mail.fallback.is_some())
-    }
-
     /// Returns the blobs that the delivery references.
     pub fn blobs(&self) -> impl Iterator<Item = BlobId> {
         let copies = self.copies.iter().map(|copy| copy.message.blob);

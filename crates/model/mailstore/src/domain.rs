@@ -436,18 +436,10 @@ pub enum MemberCheck {
 /// What a storage node knows of a domain.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct DomainLookup {
-    /// Whether every node supports domains.
-    pub is_supported: bool,
-    /// Whether the accounts from before that have been indexed.
+    /// Whether all accounts have been indexed, including those that are older than the index.
     pub is_complete: bool,
-    /// Whether every node supports the [borders](crate::border).
-    pub keeps_borders: bool,
-    /// Whether every node supports [bound targets](crate::target) and [`Hosting`].
-    pub has_identities: bool,
-    /// Whether the [links](crate::links) from before that have been indexed.
+    /// Whether all [links](crate::links) have been indexed, including those that are older than the index.
     pub has_links: bool,
-    /// Whether every node supports the [lists of accounts](crate::account_lists).
-    pub has_lists: bool,
     /// Whether the node may have been reverted to a snapshot, and so may lack addresses.
     pub is_unconfirmed: bool,
     /// The domain, if it exists.

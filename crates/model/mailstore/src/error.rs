@@ -1,6 +1,13 @@
 //! Rejections and errors, in three classes: client errors, transient conditions and internal errors.
+//!
+//! The variant of a [`StoreError`] tells a refusal from a limit and from an outage, and its [`Reason`] names the cause. Front ends choose
+//! their responses by these, and never by an error's text.
+
+mod reason;
 
 use std::borrow::Cow;
+
+pub use reason::{Outage, ReachedLimit, Reason, Refusal, SourceOutage};
 
 pub use proto_convert::DecodeError;
 
@@ -8,6 +15,7 @@ use crate::border::BorderError;
 use crate::domain::DomainError;
 use crate::forwarding::ForwardingError;
 use crate::ids::GroupId;
+use crate::limits::{FORWARD_TARGETS_MAX, MEMBERS_MAX, TEAM_TARGETS_MAX};
 use crate::login::AppPasswordError;
 use crate::members::MembersError;
 use crate::name::NameError;
@@ -191,6 +199,9 @@ pub enum StoreError {
     /// Rejected; repeating the request gives the same result.
     #[error(transparent)]
     Rejected(#[from] Rejection),
+    /// Refused by a service, and not by the state machine; repeating the request gives the same result.
+    #[error("{0}")]
+    Refused(Refusal),
     /// The caller's token is no longer valid for this account.
     #[error("not authorised")]
     Unauthorized,
@@ -229,83 +240,12 @@ pub enum StoreError {
     /// A limit was reached. Routers do not retry.
     #[error("limit reached: {0}")]
     Limit(ReachedLimit),
-    /// An address names several accounts, here or in a backup. The text says which, and how to choose one.
-    #[error("ambiguous address: {0}")]
-    AmbiguousAddress(String),
+    /// An identity source has given no usable answer. Routers do not retry, since every node would ask the same source.
+    #[error("{0}")]
+    SourceUnavailable(SourceOutage),
     /// A bug or corruption on the server side. The text is for the log, never for the client.
     #[error("internal error: {0}")]
     Internal(String),
-}
-
-/// Why storage is not available. Callers handle the named causes individually. Released versions recognise those by their texts,
-/// which therefore never change.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum Outage {
-    /// The call was never sent, because there is no connection.
-    #[error("the storage node cannot be reached")]
-    Unreachable,
-    /// The node has stopped taking an upload. Only its router sees this.
-    #[error("the storage node stalled")]
-    Stalled,
-    /// The account is frozen for a slot move, or has not arrived yet.
-    #[error("the account is being moved")]
-    AccountMoving,
-    /// No backup destination is configured.
-    #[error("`backup.place` names no place for backups")]
-    NoBackups,
-    /// The named cluster has no backups at the destination.
-    #[error("no cluster of that id has saved there; `facteur backup list` names those that have")]
-    NoSuchCluster,
-    /// The replica is being filled, and its rows are incomplete.
-    #[error("the replica is catching up")]
-    ReplicaBehind,
-    /// A replica that is about to vote still lacks entries or bodies.
-    #[error("the new voter has not caught up yet")]
-    NewVoterBehind,
-    /// Too many of a group's voters still lack entries or bodies.
-    #[error("no quorum of the voters has caught up yet")]
-    QuorumBehind,
-    /// The cluster defers an address that a backup may bring back. That can take hours, so routers do not retry.
-    #[error("accounts have yet to return from the backup; see `facteur doctor`")]
-    AccountsAwaited,
-    /// Any other, with its description.
-    #[error("{0}")]
-    Described(Cow<'static, str>),
-}
-
-impl From<String> for Outage {
-    fn from(description: String) -> Self {
-        Self::Described(description.into())
-    }
-}
-
-/// Which limit a call has reached. Callers handle the named ones individually.
-#[derive(Clone, PartialEq, Eq, Hash, Debug, thiserror::Error)]
-pub enum ReachedLimit {
-    /// The account has used up its upload budget, which refills with time.
-    #[error("the account has uploaded too much (`quota.upload_factor`)")]
-    UploadBudget,
-    /// The account's scripts have used up their CPU budget, which refills with time.
-    #[error("the account's scripts have used too much CPU time (`sieve.cpu_per_hour_max`)")]
-    ScriptBudget,
-    /// An identity source has used up the time of a login.
-    #[error("identity source timed out")]
-    SourceTimeout,
-    /// Several users of an identity source share the address, so it names none of them.
-    #[error("several users of the identity source share the address")]
-    SharedAddress,
-    /// An identity source returns only some of the users who share an alias. Delivering to them would lose the mail of the others.
-    #[error("the identity source does not return all users of the alias")]
-    IncompleteAlias,
-    /// A user's address belongs to the account of another user, until an operator decides.
-    #[error("the account belongs to another user of the identity source")]
-    OtherOwner,
-    /// An import or a restore has to wait until offloading has freed disk space.
-    #[error("waiting for offloading to free disk space")]
-    Offloading,
-    /// Any other, with its description.
-    #[error("{0}")]
-    Described(Cow<'static, str>),
 }
 
 /// The table engine failed. The entry's changes so far must be discarded, and the replica rebuilt from snapshot and
@@ -401,6 +341,19 @@ impl Rejection {
         }
     }
 
+    /// Returns the code and the values of this rejection.
+    #[must_use]
+    pub fn reason(&self) -> Reason {
+        let values = match self {
+            Self::Forwarding(ForwardingError::TooManyTargets) => {
+                vec![TEAM_TARGETS_MAX.to_string(), FORWARD_TARGETS_MAX.to_string()]
+            }
+            Self::Members(MembersError::TooMany) => vec![MEMBERS_MAX.to_string()],
+            _ => Vec::new(),
+        };
+        Reason { code: crate::codec::rejection_code(self), values }
+    }
+
     /// Returns whether a retry of the same request may succeed: never for a rejection.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
@@ -411,6 +364,18 @@ impl Rejection {
 impl From<Outage> for StoreError {
     fn from(outage: Outage) -> Self {
         Self::Unavailable(outage)
+    }
+}
+
+impl From<SourceOutage> for StoreError {
+    fn from(outage: SourceOutage) -> Self {
+        Self::SourceUnavailable(outage)
+    }
+}
+
+impl From<Refusal> for StoreError {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
     }
 }
 
@@ -437,13 +402,28 @@ impl StoreError {
     /// Returns [`Unavailable`](Self::Unavailable) with a fixed cause.
     #[must_use]
     pub const fn unavailable(cause: &'static str) -> Self {
-        Self::Unavailable(Outage::Described(Cow::Borrowed(cause)))
+        Self::Unavailable(Outage::Described { text: Cow::Borrowed(cause) })
     }
 
-    /// Returns [`Limit`](Self::Limit) with a fixed description of the limit.
+    /// Returns the code and the values of this error. An internal error's text is not among the values.
     #[must_use]
-    pub const fn limit(limit: &'static str) -> Self {
-        Self::Limit(ReachedLimit::Described(Cow::Borrowed(limit)))
+    pub fn reason(&self) -> Reason {
+        match self {
+            Self::Rejected(rejection) => rejection.reason(),
+            Self::Refused(refusal) => refusal.reason(),
+            Self::Limit(limit) => limit.reason(),
+            Self::Unavailable(outage) => outage.reason(),
+            Self::SourceUnavailable(outage) => outage.reason(),
+            Self::Unauthorized => Reason::fixed("unauthorized"),
+            Self::NotLeader { .. } => Reason::fixed("not_leader"),
+            Self::WrongGroup { .. } => Reason::fixed("wrong_group"),
+            Self::Overloaded => Reason::fixed("overloaded"),
+            Self::NoSpace => Reason::fixed("no_space"),
+            Self::OutcomeUnknown => Reason::fixed("outcome_unknown"),
+            Self::ContentUnavailable => Reason::fixed("content_unavailable"),
+            Self::OffloadUnavailable => Reason::fixed("offload_unavailable"),
+            Self::Internal(_) => Reason::fixed("internal"),
+        }
     }
 
     /// Returns the error class.
@@ -451,13 +431,14 @@ impl StoreError {
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Rejected(rejection) => rejection.kind(),
-            Self::Unauthorized | Self::Limit(_) | Self::AmbiguousAddress(_) => ErrorKind::Client,
+            Self::Refused(_) | Self::Unauthorized | Self::Limit(_) => ErrorKind::Client,
             Self::Unavailable(_)
             | Self::NotLeader { .. }
             | Self::WrongGroup { .. }
             | Self::Overloaded
             | Self::NoSpace
             | Self::OffloadUnavailable
+            | Self::SourceUnavailable(_)
             | Self::OutcomeUnknown => ErrorKind::Transient,
             Self::ContentUnavailable | Self::Internal(_) => ErrorKind::Internal,
         }

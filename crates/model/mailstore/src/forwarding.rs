@@ -9,9 +9,10 @@ use bytes::Bytes;
 
 use crate::address::{Address, to_ascii_address};
 use crate::annotation::EntryName;
+use crate::error::Refusal;
 use crate::error::StoreError;
 use crate::limits::{FORWARD_TARGETS_MAX, TEAM_TARGETS_MAX};
-use crate::target::{Binding, BoundTargets, Target};
+use crate::target::{BoundTargets, Target};
 use crate::time::Timestamp;
 
 /// Maximum length of a target, in bytes (RFC 5321 §4.5.3.1.3).
@@ -200,32 +201,6 @@ impl Forward<Target> {
     }
 }
 
-impl ForwardingCommand {
-    /// Returns whether the command has a target with a binding.
-    #[must_use]
-    pub fn has_bindings(&self) -> bool {
-        matches!(self, Self::Rebind(_)) || self.has_target(|target| target.binding != Binding::Unbound)
-    }
-
-    /// Returns whether it has a lapsed target, which needs feature level 16.
-    #[must_use]
-    pub fn has_lapsed_target(&self) -> bool {
-        self.has_target(|target| target.binding == Binding::Lapsed)
-    }
-
-    fn has_target(&self, is_wanted: fn(&Target) -> bool) -> bool {
-        let any = |targets: &BoundTargets| targets.iter().any(is_wanted);
-        match self {
-            Self::SetForward(Forward { targets, .. }) | Self::MakeTeam { targets, .. } => any(targets),
-            Self::ChangeTargets(change) | Self::ChangeForward { change, .. } => {
-                any(&change.added) || any(&change.removed)
-            }
-            Self::Rebind(pairs) => pairs.iter().any(|(from, to)| is_wanted(from) || is_wanted(to)),
-            Self::SetVacation(_) | Self::SwapVacation(_) | Self::MarkAsTarget => false,
-        }
-    }
-}
-
 impl VacationState {
     /// Returns the name of the annotation.
     #[must_use]
@@ -236,21 +211,19 @@ impl VacationState {
 
 impl Vacation {
     /// Normalises a reply as a user has typed it.
-    pub fn checked(self) -> Result<Self, &'static str> {
+    pub fn checked(self) -> Result<Self, Refusal> {
         let text = self.text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
         let subject =
             self.subject.map(|subject| subject.trim().to_owned()).filter(|subject| !subject.is_empty());
         let is_control = |character: char| character.is_control() && !matches!(character, '\n' | '\t');
         match &subject {
-            _ if text.trim().is_empty() => Err("the text is empty"),
-            _ if text.len() > VACATION_BYTES_MAX => Err("the text is longer than 16 KiB"),
-            _ if text.contains(is_control) => Err("the text has control characters"),
-            Some(subject) if subject.len() > SUBJECT_BYTES_MAX => Err("the subject is longer than 500 bytes"),
-            Some(subject) if subject.contains(char::is_control) => {
-                Err("the subject must be one line without control characters")
-            }
+            _ if text.trim().is_empty() => Err(Refusal::VacationEmpty),
+            _ if text.len() > VACATION_BYTES_MAX => Err(Refusal::VacationTooLong),
+            _ if text.contains(is_control) => Err(Refusal::VacationCharacter),
+            Some(subject) if subject.len() > SUBJECT_BYTES_MAX => Err(Refusal::VacationSubjectTooLong),
+            Some(subject) if subject.contains(char::is_control) => Err(Refusal::VacationSubjectCharacter),
             _ if self.start.zip(self.end).is_some_and(|(start, end)| end <= start) => {
-                Err("the end is not after the start")
+                Err(Refusal::VacationPeriod)
             }
             _ => Ok(Self { subject, text: text.trim_end().to_owned(), ..self }),
         }
@@ -295,10 +268,8 @@ mod tests {
         };
         assert_eq!(checked(" ", "\u{feff}Away\r\nuntil\rMay\r\n"), checked("", "Away\nuntil\nMay"));
         assert_eq!(checked("", "Away").map(|vacation| vacation.subject), Ok(None));
-        assert_eq!(checked("", " \n"), Err("the text is empty"));
-        assert_eq!(checked("", "A\0w\0"), Err("the text has control characters"));
-        assert!(
-            checked("Away\r\nBcc: eve@example.org", "Away").is_err_and(|cause| cause.contains("one line"))
-        );
+        assert_eq!(checked("", " \n"), Err(Refusal::VacationEmpty));
+        assert_eq!(checked("", "A\0w\0"), Err(Refusal::VacationCharacter));
+        assert_eq!(checked("Away\r\nBcc: eve@example.org", "Away"), Err(Refusal::VacationSubjectCharacter));
     }
 }

@@ -74,7 +74,10 @@ pub mod virtual_mailbox;
 pub mod webhook;
 
 pub use command::{Command, Entry};
-pub use error::{DecodeError, ErrorKind, Outage, ReachedLimit, Rejection, StoreError, TableError};
+pub use error::{
+    DecodeError, ErrorKind, Outage, ReachedLimit, Reason, Refusal, Rejection, SourceOutage, StoreError,
+    TableError,
+};
 pub use ids::{
     AccountId, BlobId, ClusterId, GroupId, MailboxId, ModSeq, NodeId, ReplicaId, RequestId, SessionId, Slot,
     Takeover, Uid, UidValidity,

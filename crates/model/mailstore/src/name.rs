@@ -65,13 +65,6 @@ impl MailboxName {
         &self.0
     }
 
-    /// Returns whether the name contains `%` or `*`. Older versions cannot decode such a name, so a command that
-    /// introduces one must wait until every node can.
-    #[must_use]
-    pub fn has_wildcard(&self) -> bool {
-        self.0.contains(['%', '*'])
-    }
-
     /// Returns whether the name is valid for a new mailbox. RFC 5198 §2 forbids a leading byte order mark and
     /// noncharacters; mailboxes created before this check keep their names.
     #[must_use]
@@ -204,8 +197,7 @@ mod tests {
         ] {
             check(text, Ok(text));
         }
-        assert!(MailboxName::parse("50% off").is_ok_and(|name| name.has_wildcard()));
-        assert!(!MailboxName::inbox().has_wildcard());
+        assert!(MailboxName::parse("50% off").is_ok());
     }
 
     /// RFC 5198 §2, RFC 9051 §5.1.

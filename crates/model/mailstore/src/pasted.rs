@@ -39,16 +39,23 @@ pub fn is_typographic(character: char) -> bool {
 /// Adds to an error the first character of a text that no address can have, because the user may not see it.
 #[must_use]
 pub fn naming_character(error: &str, text: &str) -> String {
+    match unusable_character(text) {
+        Some(found) => format!("{error}; it contains {found}"),
+        None => error.to_owned(),
+    }
+}
+
+/// Names the first character of a text that no address can have, such as `' ' (U+0020)`.
+#[must_use]
+pub fn unusable_character(text: &str) -> Option<String> {
     let is_unusable = |character: &char| {
         character.is_whitespace()
             || is_typographic(*character)
             || "()<>[]:;\\,\"".contains(*character)
             || stringprep::saslprep(character.encode_utf8(&mut [0; 4])).is_err()
     };
-    match text.trim().chars().filter(|character| !is_invisible(*character)).find(is_unusable) {
-        Some(found) => format!("{error}; it contains {found:?} (U+{:04X})", u32::from(found)),
-        None => error.to_owned(),
-    }
+    let found = text.trim().chars().filter(|character| !is_invisible(*character)).find(is_unusable)?;
+    Some(format!("{found:?} (U+{:04X})", u32::from(found)))
 }
 
 #[cfg(test)]

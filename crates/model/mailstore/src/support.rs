@@ -22,14 +22,9 @@ pub use removal::{InheritedFlags, RemoveMail, SenderCounts, check_removal_id};
 
 use crate::account::Credentials;
 use crate::annotation::EntryName;
-use crate::error::StoreError;
 use crate::imapsieve_event::IMAPSIEVE_SCRIPT_ENTRY;
 use crate::login::ProtocolSwitch;
 use crate::time::Timestamp;
-
-/// The error of these tools below feature level 13.
-pub const NOT_FINALIZED: StoreError =
-    StoreError::unavailable("this needs `facteur cluster finalize-upgrade`");
 
 /// The owner's annotation that holds the identities of JMAP.
 pub const IDENTITIES_ENTRY: &str = "/private/vendor/facteur/jmap/identities";

@@ -50,24 +50,35 @@ const REMEDIES = {
   wrong_password: t`Check what you typed, or ask your help desk for a new password.`,
 };
 
+/** Replaces the messages that name a JSON field, which people do not see, by reason. @type {Record<string, (values: string[]) => string>} */
+const FIELD_ERRORS = {
+  invalid_account: () => t`that is neither an address nor an account id`,
+  invalid_address: () => t`that is not an address such as anna@example.org`,
+  invalid_character: ([found]) => t`that is not an address such as anna@example.org; it contains ${found}`,
+  invalid_domain: () => t`that is not a domain name such as example.org`,
+  invalid_entry: () => t`that is not an address such as anna@example.org`,
+  invalid_time: () => t`that is not a valid time`,
+  limit_too_large: () => t`that is too large; send 0 for no limit`,
+  time_in_past: () => t`that is in the past`,
+};
+
 /** An error response (RFC 9457). */
 class Problem extends Error {
-  /** @param {number} status @param {string} code @param {string} detail */
-  constructor(status, code, detail) {
-    // The API names the JSON field, which people do not see.
-    const [, entry] = detail.match(/^`\w+\[(\d+)\]`/) ?? [];
-    const english = detail.replace(/^`\w+(\[\d+\])?` is/, "that is");
+  /** @param {number} status @param {{code?: string, reason?: string, values?: string[], detail?: string}} body */
+  constructor(status, { code = "unavailable", reason = code, values = [], detail }) {
+    const text = detail
+      ? (FIELD_ERRORS[reason]?.(values) ?? errorText(detail, reason, values))
+      : t`the server answered ${status}`;
     // Groups and nodes mean nothing to a user.
     const cause =
       code === "unavailable" && (isOwner() || (!current.login && wantsOwnAccount()))
         ? t`Your account cannot be reached right now`
-        : (serverText(english) ?? t`the server has refused this (${english})`);
+        : (text ?? t`the server has refused this (${detail})`);
     super(`${capitalised(cause).replace(/\.$/, "")}. ${REMEDIES[code] ?? ""}`.trim());
     /** The position of the faulty value in a list. */
-    this.entry = entry === undefined ? null : Number(entry);
+    this.entry = reason === "invalid_entry" ? Number(values[0]) : null;
     this.status = status;
     this.code = code;
-    this.detail = detail;
   }
 }
 
@@ -127,8 +138,7 @@ async function send(headers, method, path, body) {
   if (replacement && isAction) keepReplacement(headers.authorization, replacement);
   if (response.ok) return response.status === 204 ? null : response.json();
   // A reverse proxy's errors are not JSON.
-  const problem = await response.json().catch(() => ({}));
-  throw new Problem(response.status, problem.code ?? "unavailable", problem.detail ?? `the server answered ${response.status}`);
+  throw new Problem(response.status, await response.json().catch(() => ({})));
 }
 
 /** @param {Login?} login @returns {asserts login is Login} */

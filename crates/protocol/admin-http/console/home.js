@@ -24,7 +24,7 @@ function english(text) {
 }
 
 /** @param {Cluster} cluster */
-function verdict({ findings, unchecked, nodes }) {
+function verdict({ findings, nodes }) {
   const problems = findings.map(({ text, advice, command, on }) =>
     box(
       "notice problem stack",
@@ -33,8 +33,7 @@ function verdict({ findings, unchecked, nodes }) {
       paragraph(on && t`On ${on}: `, element("code", {}, command)),
     ),
   );
-  const gaps = unchecked.map((what) => notice("warning", rich`Not checked: ${english(what)}`));
-  if (problems.length || gaps.length) return [...problems, ...gaps];
+  if (problems.length) return problems;
   const single = nodes.length === 1 && t`It has a single node, whose disk holds the only copy of the mail.`;
   return [notice("ok", element("strong", {}, t`All is well.`), " ", single)];
 }

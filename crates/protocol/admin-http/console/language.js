@@ -1,13 +1,13 @@
-// Translates into the browser's language. Each file in languages/ maps English texts to those of one language.
+// Translates into the browser's language. Each file in languages/ maps English texts, and the reasons of errors, to one language.
 
-/** @typedef {{page: Record<string, string>, server: Record<string, string>}} Language */
+/** @typedef {{page: Record<string, string>, server: Record<string, string>, errors: Record<string, string>}} Language */
 
 /** @type {Record<string, Language>} */
-const LANGUAGES = { en: { page: {}, server: {} }, ...JSON.parse(byId("languages").textContent) };
+const LANGUAGES = { en: { page: {}, server: {}, errors: {} }, ...JSON.parse(byId("languages").textContent) };
 const LOCALE = navigator.languages.find((tag) => Object.hasOwn(LANGUAGES, languageOf(tag))) ?? "en";
 const LANGUAGE = LANGUAGES[languageOf(LOCALE)];
 const PLURALS = new Intl.PluralRules(LOCALE);
-/** The server's texts as patterns, the most specific first. */
+/** The texts of the history and the inventory as patterns, the most specific first. */
 const SERVER_TEXTS = Object.entries(LANGUAGE.server)
   .sort(([one], [other]) => other.length - one.length)
   .map(([english, translated]) => {
@@ -47,9 +47,20 @@ function counted(count, forms) {
   return `${formatCount(count)} ${nouns[categories.indexOf(PLURALS.select(count))] ?? nouns.at(-1)}`;
 }
 
-/** Translates a text that the server has written; `null` if the language lacks it. @param {string} text */
+/**
+ * Translates an error by its reason. Returns `null` if the language lacks that reason, or the server has not sent a value that it needs.
+ * @param {string} english @param {string?} reason @param {string[]} values
+ */
+function errorText(english, reason, values) {
+  if (LANGUAGE === LANGUAGES.en) return english;
+  const pieces = LANGUAGE.errors[reason ?? ""]
+    ?.split(/\{(\d)\}/)
+    .map((piece, index) => (index % 2 ? values[Number(piece)] : piece));
+  return pieces?.every((piece) => piece !== undefined) ? pieces.join("") : null;
+}
+
+/** Translates a phrase of the history or the inventory; `null` if the language lacks it. @param {string} text */
 function serverText(text) {
-  if (LANGUAGE === LANGUAGES.en) return text;
   const known = SERVER_TEXTS.find(({ pattern }) => pattern.test(text));
   const values = known?.pattern.exec(text)?.groups ?? {};
   return known?.translated.replace(/\{(\d)\}/g, (_, index) => values[`value${index}`]) ?? null;

@@ -171,9 +171,9 @@ function failureList({ failures }) {
   if (!failures.length) return [];
   return [
     notice("warning", t`Some accounts were skipped. Repeat this when the cause is gone.`),
-    table(failures.slice(0, FAILURES_SHOWN_MAX), "", ({ account, reason }) => ({
+    table(failures.slice(0, FAILURES_SHOWN_MAX), "", ({ account, reason, code, values }) => ({
       [t`Account`]: account ?? t`Several accounts`,
-      [t`Cause`]: serverText(reason) ?? reason,
+      [t`Cause`]: errorText(reason, code, values ?? []) ?? reason,
     })),
     failures.length > FAILURES_SHOWN_MAX && hint(t`And ${formatCount(failures.length - FAILURES_SHOWN_MAX)} more.`),
   ];

@@ -49,7 +49,7 @@
 /**
  * @typedef {{searched: number, accounts: number, messages: number, gone: number, withheld: number, storage_bytes: number,
  *   evicted_bytes: number, evicted_messages: number, matches: {mailbox: string, messages: number}[], senders: Sender[],
- *   before: string?, next: string?, failures: {account: string?, reason: string}[]}} Totals
+ *   before: string?, next: string?, failures: {account: string?, reason: string, code: string?, values?: string[]}[]}} Totals
  */
 /**
  * @typedef {{time: string, accounts: number, storage_bytes: number, messages: number, nearly_full: number, dormant: number,
@@ -60,7 +60,7 @@
  *   used_percent: number?, free_bytes: number?}} StorageNode
  */
 /**
- * @typedef {{findings: {text: string, advice: string, command: string, on: string?}[], unchecked: string[], nodes: StorageNode[],
+ * @typedef {{findings: {text: string, advice: string, command: string, on: string?}[], nodes: StorageNode[],
  *   proxies: number, groups: number, mail_bytes: number?, queued_mail: number?, unavailable_percent: number?,
  *   moves: {group: number, from: string?, to: string?, mail_bytes: number?}[],
  *   splits: {group: number, new_group: number?, slots_left: number, waits_because: string?}[],

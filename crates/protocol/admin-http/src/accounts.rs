@@ -93,12 +93,16 @@ fn unless_removed(info: AccountInfo) -> Result<AccountInfo, Problem> {
     let AccountState::Removed { purge_after } = info.account.state else {
         return Ok(info);
     };
-    let detail = if purge_after == Timestamp(0) {
-        "the account is being purged".to_owned()
-    } else {
-        format!("the account was removed; the end of its retention period is {}", Time::from(purge_after).0)
-    };
-    Err(Problem::new(StatusCode::NOT_FOUND, "account_removed", detail))
+    if purge_after == Timestamp(0) {
+        return Err(removed("the account is being purged").because("being_purged"));
+    }
+    let end = Time::from(purge_after).0;
+    Err(removed(format!("the account was removed; the end of its retention period is {end}"))
+        .with_values([end]))
+}
+
+fn removed(detail: impl Into<String>) -> Problem {
+    Problem::new(StatusCode::NOT_FOUND, "account_removed", detail)
 }
 
 fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
@@ -204,7 +208,7 @@ async fn restore_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> 
             let info = ports.account_show(&account).await?;
             if matches!(info.account.state, AccountState::Removed { .. }) && !info.account.is_team() {
                 let detail = "the account was removed, and its retention period is over";
-                return Err(Problem::new(StatusCode::NOT_FOUND, "account_removed", detail));
+                return Err(removed(detail).because("retention_over"));
             }
             unless_removed(info)?;
         }

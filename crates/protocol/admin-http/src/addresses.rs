@@ -69,11 +69,12 @@ async fn get_address(
     Admin(ports): Admin,
     Path(path): Path<AddressPath>,
 ) -> Result<Json<HeldAddress>, Problem> {
-    let address =
-        Address::prepared(&path.address).ok_or_else(|| Problem::invalid("`address` is not an address"))?;
+    let address = Address::prepared(&path.address)
+        .ok_or_else(|| Problem::invalid("`address` is not an address").because("invalid_address"))?;
     match ports.address_show(&address).await {
         Err(StoreError::Rejected(Rejection::NoSuchAddress)) => {
-            Err(Problem::new(StatusCode::NOT_FOUND, "no_such_address", "nobody has this address"))
+            Err(Problem::new(StatusCode::NOT_FOUND, "no_such_address", "nobody has this address")
+                .because("unused_address"))
         }
         held => Ok(Json(held?.into())),
     }

@@ -13,9 +13,10 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http_server::Origin;
 use logins::Logins;
 use mailstore::address::Address;
+use mailstore::login::LoginRule;
 use mailstore::ports::{AccountSelector, Login, LoginFailure};
 use mailstore::support::NoticeStyle;
-use oauth::Identity;
+use oauth::{Identity, NoAddress};
 use sasl::{Mechanism, Secret};
 use topology::{ApiToken, ApiTokenHash, Topology};
 use zeroize::Zeroizing;
@@ -47,7 +48,8 @@ fn origin(parts: &Parts) -> Result<&Origin, Problem> {
 
 impl Shared {
     pub(crate) fn topology(&self) -> Result<Arc<Topology>, Problem> {
-        (self.parts.topology)().ok_or_else(|| Problem::unavailable("the node is starting"))
+        (self.parts.topology)()
+            .ok_or_else(|| Problem::unavailable("the node is starting").because("node_starting"))
     }
 
     /// Returns the valid token that a request has, or that its ticket stands for.
@@ -68,7 +70,8 @@ impl Shared {
 
     pub(crate) fn check_self_service(&self) -> Result<(), Problem> {
         if !self.options.self_service {
-            return Err(Problem::new(StatusCode::FORBIDDEN, "forbidden", "self-service is switched off"));
+            return Err(Problem::new(StatusCode::FORBIDDEN, "forbidden", "self-service is switched off")
+                .because("self_service_off"));
         }
         self.topology()?;
         Ok(())
@@ -84,17 +87,13 @@ impl Shared {
             return Ok(None);
         };
         let verified = issuers.identity(&Secret::new(jwt.to_owned())).await;
-        let verified =
-            verified.map_err(|_| Problem::unavailable("the identity provider does not respond"))?;
+        let verified = verified.map_err(|_| {
+            Problem::unavailable("the identity provider does not respond").because("provider_unavailable")
+        })?;
         let identity = verified.map_err(|fault| {
-            Problem::unauthenticated(
-                BEARER,
-                "invalid_token",
-                &format!(
-                    "the ID token is not accepted ({}); log in again",
-                    logins::explain(LoginFailure::AccessToken(fault))
-                ),
-            )
+            let cause = logins::explain(LoginFailure::AccessToken(fault));
+            let detail = format!("the ID token is not accepted ({cause}); log in again");
+            Problem::unauthenticated(BEARER, "invalid_token", &detail).because("invalid_id_token")
         })?;
         let hash = tokens::subject_hash(issuers.main.url(), &identity.subject);
         Ok(Some((identity, hash)))
@@ -111,7 +110,7 @@ impl Shared {
                 "the subject {} has no role here; the site grants one with `facteur token add --subject`",
                 identity.subject
             );
-            Problem::unauthenticated(BEARER, "no_role", &detail)
+            Problem::unauthenticated(BEARER, "no_role", &detail).with_values([&identity.subject])
         })
     }
 
@@ -126,7 +125,7 @@ impl Shared {
         {
             if let Err(cause) = identity.user {
                 tracing::info!(subject = identity.subject, %cause, "refused single sign-on");
-                return Err(Problem::unauthenticated(BEARER, "no_address", &cause.to_string()));
+                return Err(no_address(cause));
             }
             return Ok((self.sign_on(token, origin).await?, Some(identity)));
         }
@@ -205,17 +204,30 @@ fn basic_pair(headers: &HeaderMap) -> Option<Zeroizing<Vec<u8>>> {
     decoded.ok().map(Zeroizing::new)
 }
 
+fn no_address(cause: NoAddress) -> Problem {
+    let problem = Problem::unauthenticated(BEARER, "no_address", &cause.to_string());
+    match cause {
+        NoAddress::Missing => problem,
+        NoAddress::Unverified => problem.because("unverified_address"),
+        NoAddress::ForeignDomain => problem.because("foreign_domain"),
+    }
+}
+
 fn refusal(failure: LoginFailure) -> Problem {
     let detail = logins::explain(failure);
+    let forbidden = |detail| Problem::new(StatusCode::FORBIDDEN, "forbidden", detail);
     match failure {
-        LoginFailure::Limited(_) | LoginFailure::TooManySessions(_) => Problem::throttled(detail),
-        LoginFailure::Mechanism | LoginFailure::Unavailable => Problem::unavailable(detail),
-        LoginFailure::Forbidden(mailstore::login::LoginRule::Protocol) => Problem::new(
-            StatusCode::FORBIDDEN,
-            "forbidden",
-            "this needs the account's own password, and a password from an identity source must be changed there",
-        ),
-        LoginFailure::Forbidden(_) => Problem::new(StatusCode::FORBIDDEN, "forbidden", detail),
+        LoginFailure::Limited(_) => Problem::throttled(detail).because("too_many_attempts"),
+        LoginFailure::TooManySessions(_) => Problem::throttled(detail).because("too_many_sessions"),
+        LoginFailure::Mechanism | LoginFailure::Unavailable => {
+            Problem::unavailable(detail).because("login_unavailable")
+        }
+        LoginFailure::Forbidden(LoginRule::Protocol) => {
+            let detail = "this needs the account's own password, and a password from an identity source must be changed there";
+            forbidden(detail).because("own_password_needed")
+        }
+        LoginFailure::Forbidden(LoginRule::Network) => forbidden(detail).because("network_forbidden"),
+        LoginFailure::Forbidden(LoginRule::Backend) => forbidden(detail).because("not_migrated"),
         LoginFailure::Credentials
         | LoginFailure::Malformed
         | LoginFailure::Cancelled

@@ -69,7 +69,8 @@ pub(crate) fn check_strength(password: &str, address: Option<&Address>) -> Resul
     }
     let detail =
         format!("the new password is easy to guess, or has fewer than {PASSWORD_CHARS_MIN} characters");
-    Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "weak_password", detail))
+    Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "weak_password", detail)
+        .with_values([PASSWORD_CHARS_MIN]))
 }
 
 /// Refuses a weak password that staff have typed into the console. Programs may set any, as in a migration.
@@ -88,8 +89,9 @@ pub(crate) async fn check_typed_password(
 }
 
 fn name(text: &str) -> Result<AppPasswordName, Problem> {
-    AppPasswordName::parse(text)
-        .ok_or_else(|| Problem::invalid("`name` must have 1 to 100 bytes and no control characters"))
+    AppPasswordName::parse(text).ok_or_else(|| {
+        Problem::invalid("`name` must have 1 to 100 bytes and no control characters").because("invalid_name")
+    })
 }
 
 pub(crate) async fn list(ports: &Guard, account: &AccountSelector) -> Listed {
@@ -111,8 +113,9 @@ pub(crate) async fn create(
     };
     let unknown =
         || Problem::invalid(format!("`protocols` must list some of {}", Protocols::NAMES.join(", ")));
-    let name = AppPasswordName::for_new_password(name(&new.name)?.as_str())
-        .ok_or_else(|| Problem::invalid("`name` must not have `.` or `..` as a path segment"))?;
+    let name = AppPasswordName::for_new_password(name(&new.name)?.as_str()).ok_or_else(|| {
+        Problem::invalid("`name` must not have `.` or `..` as a path segment").because("dots_in_name")
+    })?;
     let password = ports.app_password_add(account, name.clone(), protocols.ok_or_else(unknown)?).await?;
     let created = CreatedAppPassword { name: name.as_str().to_owned(), password: password.to_string() };
     Ok((StatusCode::CREATED, Json(created)))

@@ -117,7 +117,7 @@ async fn change_vacation(
     let parse = |Vacation { subject, text, start, end }| {
         let [start, end] = [("start", start), ("end", end)]
             .map(|(field, text)| text.map(|text| input::time(field, &text)).transpose());
-        forwarding::Vacation { subject, text, start: start?, end: end? }.checked().map_err(Problem::invalid)
+        forwarding::Vacation { subject, text, start: start?, end: end? }.checked().map_err(Problem::from)
     };
     let vacation = new.map(parse).transpose()?;
     ports.vacation_set(&changeable(ports, account).await?, vacation).await?;

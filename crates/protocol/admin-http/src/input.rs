@@ -10,10 +10,10 @@ use http_server::READ_TIMEOUT;
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
 use mailstore::forwarding::{ForwardingError, Targets, parse_target};
-use mailstore::pasted::{naming_character, plain_address};
+use mailstore::pasted::{naming_character, plain_address, unusable_character};
 use mailstore::ports::{AccountPage, AccountSelector, SecretChange};
 use mailstore::time::Timestamp;
-use mailstore::{AccountId, Rejection};
+use mailstore::{AccountId, Refusal, Rejection};
 use sasl::{AuthError, PasswordHash};
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer};
@@ -148,7 +148,7 @@ pub(crate) fn account_page(paging: &Paging) -> Result<AccountPage, Problem> {
 }
 
 pub(crate) fn not_a_cursor() -> Problem {
-    Problem::invalid("`after` is not the `next` of a page")
+    Refusal::InvalidCursor.into()
 }
 
 /// The domain in a path.
@@ -183,7 +183,9 @@ impl AccountPath {
 pub(crate) fn account(text: &str) -> Result<AccountSelector, Problem> {
     let by_id = AccountId::from_hex(text).map(AccountSelector::Id);
     let selector = by_id.or_else(|| Address::prepared(text).map(AccountSelector::Address));
-    selector.ok_or_else(|| Problem::invalid("`account` is neither an address nor an account id"))
+    selector.ok_or_else(|| {
+        Problem::invalid("`account` is neither an address nor an account id").because("invalid_account")
+    })
 }
 
 /// Parses an address that is to be assigned.
@@ -199,10 +201,11 @@ pub(crate) fn new_alias(text: &str) -> Result<Address, Problem> {
 fn with_domain(field: &str, text: &str, address: Option<Address>) -> Result<Address, Problem> {
     let address = address.filter(|address| DomainName::of(address).is_some());
     address.ok_or_else(|| {
-        Problem::invalid(naming_character(
-            &format!("`{field}` is not an address such as anna@example.org"),
-            text,
-        ))
+        let detail = naming_character(&format!("`{field}` is not an address such as anna@example.org"), text);
+        match unusable_character(text) {
+            Some(found) => Problem::invalid(detail).because("invalid_character").with_values([found]),
+            None => Problem::invalid(detail).because("invalid_address"),
+        }
     })
 }
 
@@ -211,7 +214,7 @@ pub(crate) fn domain(field: &str, text: &str) -> Result<DomainName, Problem> {
 }
 
 pub(crate) fn not_a_domain(field: &str) -> Problem {
-    Problem::invalid(format!("`{field}` is not a domain name such as example.org"))
+    Problem::invalid(format!("`{field}` is not a domain name such as example.org")).because("invalid_domain")
 }
 
 pub(crate) fn secret(password: Option<String>, hash: Option<String>) -> Result<SecretChange, Problem> {
@@ -240,12 +243,15 @@ pub(crate) fn stored_targets(field: &str, texts: &[String], count_max: usize) ->
     if texts.len() > count_max {
         return Err(Rejection::from(ForwardingError::TooManyTargets).into());
     }
-    let parse = |(index, text): (usize, &String)| {
-        parse_target(text).ok_or_else(|| {
-            Problem::invalid(format!("`{field}[{index}]` is not an address such as anna@example.org"))
-        })
-    };
+    let parse =
+        |(index, text): (usize, &String)| parse_target(text).ok_or_else(|| not_an_address_at(field, index));
     texts.iter().enumerate().map(parse).collect()
+}
+
+/// Refuses one entry of a list of addresses.
+pub(crate) fn not_an_address_at(field: &str, index: usize) -> Problem {
+    let detail = format!("`{field}[{index}]` is not an address such as anna@example.org");
+    Problem::invalid(detail).because("invalid_entry").with_values([index])
 }
 
 /// Parses an optional time in RFC 3339 format, as milliseconds since the epoch.
@@ -257,8 +263,10 @@ pub(crate) fn millis(field: &str, text: Option<String>) -> Result<Option<u64>, P
 pub(crate) fn time(field: &str, text: &str) -> Result<Timestamp, Problem> {
     let time =
         text.parse::<jiff::Timestamp>().ok().and_then(|time| u64::try_from(time.as_millisecond()).ok());
-    time.map(Timestamp)
-        .ok_or_else(|| Problem::invalid(format!("`{field}` is not a time such as 2027-08-01T09:00:00Z")))
+    time.map(Timestamp).ok_or_else(|| {
+        Problem::invalid(format!("`{field}` is not a time such as 2027-08-01T09:00:00Z"))
+            .because("invalid_time")
+    })
 }
 
 #[cfg(test)]

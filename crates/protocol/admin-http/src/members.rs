@@ -15,7 +15,7 @@ use utoipa_axum::routes;
 
 use crate::accounts::{changeable, existing};
 use crate::callers::Admin;
-use crate::input::{AccountPath, Body};
+use crate::input::{AccountPath, Body, not_an_address_at};
 use crate::problem::Problem;
 use crate::recency::Recency;
 use crate::routes::Routes;
@@ -68,9 +68,7 @@ pub(crate) fn addresses(field: &str, texts: &[String]) -> Result<Vec<Address>, P
         return Err(Rejection::from(MembersError::TooMany).into());
     }
     let parse = |(index, text): (usize, &String)| {
-        Address::prepared(&plain_address(text)).ok_or_else(|| {
-            Problem::invalid(format!("`{field}[{index}]` is not an address such as anna@example.org"))
-        })
+        Address::prepared(&plain_address(text)).ok_or_else(|| not_an_address_at(field, index))
     };
     texts.iter().enumerate().map(parse).collect()
 }

@@ -47,7 +47,7 @@ struct SiteTotals {
 pub struct ClusterOverview {
     /// The doctor's problems, most severe first.
     pub findings: Vec<Finding>,
-    /// What earlier versions keep from being checked, during an upgrade.
+    /// Always empty. The key remains for clients that expect it.
     pub unchecked: Vec<String>,
     /// The estimated share of the accounts that cannot log in or get mail; `null` if this node misses most others, and cannot tell.
     pub unavailable_percent: Option<u8>,

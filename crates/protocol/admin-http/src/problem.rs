@@ -9,7 +9,7 @@ use mailstore::domain::DomainError;
 use mailstore::forwarding::ForwardingError;
 use mailstore::login::AppPasswordError;
 use mailstore::members::MembersError;
-use mailstore::{Rejection, StoreError};
+use mailstore::{Reason, Refusal, Rejection, StoreError};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -24,6 +24,11 @@ pub(crate) struct Problem {
     title: &'static str,
     /// Identifies the cause for programs, such as `address_taken`.
     code: &'static str,
+    /// Narrows `code` down to one message, such as `not_a_member`. It repeats `code` if there is no narrower name.
+    reason: Box<str>,
+    /// The variable parts of the message that `reason` names, for a translation.
+    #[schema(value_type = Vec<String>)]
+    values: Box<[String]>,
     /// Describes the cause for people.
     detail: String,
     #[serde(skip)]
@@ -42,10 +47,26 @@ impl Problem {
             status: status.as_u16(),
             title: status.canonical_reason().unwrap_or_default(),
             code,
+            reason: code.into(),
+            values: Box::default(),
             detail: detail.into(),
             challenge: None,
             describes_cluster: false,
         }
+    }
+
+    /// Names the message, so that the console can translate it.
+    pub(crate) fn because(self, reason: &str) -> Self {
+        Self { reason: reason.into(), ..self }
+    }
+
+    /// Adds the variable parts of the message.
+    pub(crate) fn with_values(self, values: impl IntoIterator<Item: ToString>) -> Self {
+        Self { values: values.into_iter().map(|value| value.to_string()).collect(), ..self }
+    }
+
+    fn with_reason(self, reason: Reason) -> Self {
+        self.because(&reason.code).with_values(reason.values)
     }
 
     /// The request does not have the documented form.
@@ -73,15 +94,16 @@ impl Problem {
 
 impl From<StoreError> for Problem {
     fn from(error: StoreError) -> Self {
-        match error {
-            StoreError::Rejected(rejection) => rejection.into(),
+        let reason = error.reason();
+        let problem = match error {
+            StoreError::Rejected(rejection) => return rejection.into(),
+            StoreError::Refused(refusal) => Self::invalid(refusal.to_string()),
             StoreError::Unauthorized => Self::new(
                 StatusCode::FORBIDDEN,
                 "forbidden",
                 "the token's role or domains do not allow this request",
             ),
-            StoreError::Limit(limit) => Self::invalid(limit.to_string()),
-            StoreError::AmbiguousAddress(_) => Self::invalid(error.to_string()),
+            StoreError::Limit(limit) => Self::new(StatusCode::CONFLICT, "limit_reached", limit.to_string()),
             StoreError::OutcomeUnknown => Self::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "outcome_unknown",
@@ -90,9 +112,10 @@ impl From<StoreError> for Problem {
             StoreError::Unavailable(_) | StoreError::NotLeader { .. } | StoreError::WrongGroup { .. } => {
                 Self { describes_cluster: true, ..Self::unavailable(error.to_string()) }
             }
-            StoreError::Overloaded | StoreError::OffloadUnavailable | StoreError::NoSpace => {
-                Self::unavailable(error.to_string())
-            }
+            StoreError::SourceUnavailable(_)
+            | StoreError::Overloaded
+            | StoreError::OffloadUnavailable
+            | StoreError::NoSpace => Self::unavailable(error.to_string()),
             StoreError::ContentUnavailable | StoreError::Internal(_) => {
                 tracing::error!(%error, "API request failed");
                 Self::new(
@@ -101,7 +124,14 @@ impl From<StoreError> for Problem {
                     "internal error; see the server's log",
                 )
             }
-        }
+        };
+        problem.with_reason(reason)
+    }
+}
+
+impl From<Refusal> for Problem {
+    fn from(refusal: Refusal) -> Self {
+        StoreError::Refused(refusal).into()
     }
 }
 
@@ -119,7 +149,15 @@ impl From<Rejection> for Problem {
             Rejection::Domain(DomainError::Exists) => (conflict, "domain_exists"),
             Rejection::AppPassword(AppPasswordError::Exists) => (conflict, "app_password_exists"),
             Rejection::OverQuota
+            | Rejection::ImpliedMessageLimit
             | Rejection::TooManyAliases
+            | Rejection::TooManyAnnotations
+            | Rejection::TooManyGrants
+            | Rejection::TooManyKeywords
+            | Rejection::TooManyMailboxes
+            | Rejection::TooManyMessages
+            | Rejection::TooManyScripts
+            | Rejection::UidsExhausted
             | Rejection::Members(MembersError::TooMany)
             | Rejection::AppPassword(AppPasswordError::TooMany)
             | Rejection::Domain(DomainError::TooManyAccounts | DomainError::TooMuchAssigned) => {
@@ -143,10 +181,42 @@ impl From<Rejection> for Problem {
             Rejection::Forwarding(ForwardingError::TooManyTargets | ForwardingError::NoTargets)
             | Rejection::Secret
             | Rejection::UnusableAddress
-            | Rejection::Name(_) => return Self::invalid(rejection.to_string()),
-            _ => (conflict, "conflict"),
+            | Rejection::Name(_) => (StatusCode::UNPROCESSABLE_ENTITY, "invalid"),
+            Rejection::OutcomeUnknown => (StatusCode::SERVICE_UNAVAILABLE, "outcome_unknown"),
+            Rejection::SlotMoving
+            | Rejection::WrongGroup
+            | Rejection::SlotStep
+            | Rejection::OutgoingQueueFull
+            | Rejection::ImapSieveQueueFull
+            | Rejection::TransferQueueFull => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
+            Rejection::AccountNotActive
+            | Rejection::AccountState
+            | Rejection::AnnotationTooLarge
+            | Rejection::BeingRestored
+            | Rejection::ContentLost
+            | Rejection::DecisionConflict
+            | Rejection::Inbox
+            | Rejection::MailboxExists
+            | Rejection::MailboxHasChildren
+            | Rejection::MailboxHasMessages
+            | Rejection::MessagesInTransfer
+            | Rejection::MessageTooLarge
+            | Rejection::NoSuchMessage
+            | Rejection::NoSuchScript
+            | Rejection::NotPermitted
+            | Rejection::RenameBelowItself
+            | Rejection::ScriptActive
+            | Rejection::ScriptExists
+            | Rejection::ScriptTooLarge
+            | Rejection::SpecialUseTaken
+            | Rejection::VirtualMailbox
+            | Rejection::Border(BorderError::Former | BorderError::BeingRenamed)
+            | Rejection::Domain(DomainError::InUse | DomainError::IsAlias | DomainError::Suspended)
+            | Rejection::Members(
+                MembersError::WasRemoved | MembersError::QueuedMail | MembersError::CannotLeave,
+            ) => (conflict, "conflict"),
         };
-        Self::new(status, code, rejection.to_string())
+        Self::new(status, code, rejection.to_string()).with_reason(rejection.reason())
     }
 }
 
@@ -167,5 +237,46 @@ impl IntoResponse for Problem {
             headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
         }
         response
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use mailstore::{ReachedLimit, SourceOutage};
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn status_tells_a_refusal_from_a_limit_and_an_outage() {
+        let cases: [(StoreError, _, _, _); _] = [
+            (Refusal::HistoryOff.into(), 422, "invalid", "history_off"),
+            (ReachedLimit::SearchTime.into(), 409, "limit_reached", "search_time"),
+            (Rejection::TooManyMailboxes.into(), 409, "limit_reached", "too_many_mailboxes"),
+            (SourceOutage::Timeout.into(), 503, "unavailable", "source_timeout"),
+            (StoreError::unavailable("no leader"), 503, "unavailable", "storage_unavailable"),
+            (Rejection::SlotMoving.into(), 503, "unavailable", "slot_moving"),
+            (Rejection::OutcomeUnknown.into(), 503, "outcome_unknown", "outcome_unknown"),
+        ];
+        for (error, status, code, reason) in cases {
+            let problem = Problem::from(error);
+            assert_eq!((problem.status, problem.code, &*problem.reason), (status, code, reason));
+        }
+    }
+
+    #[test]
+    fn problem_has_the_values_of_its_text() {
+        let problem = Problem::from(Refusal::NotAMember { address: "anna@example.org".into() });
+        let expected = json!({
+            "status": 422, "title": "Unprocessable Entity", "code": "invalid", "reason": "not_a_member",
+            "values": ["anna@example.org"], "detail": "anna@example.org is not a member",
+        });
+        assert_eq!(json!(problem), expected);
+    }
+
+    #[test]
+    fn internal_error_reveals_nothing() {
+        let problem = Problem::from(StoreError::Internal("secret".to_owned()));
+        assert!(!json!(problem).to_string().contains("secret"));
     }
 }

@@ -136,11 +136,16 @@ async fn around(
         Ok(request) if is_admitted => as_problem(next.run(request).await).await,
         Ok(_) => {
             let rate = shared.options.requests_per_second_max;
-            Problem::throttled(format!("more than {rate} requests per second")).into_response()
+            Problem::throttled(format!("more than {rate} requests per second"))
+                .because("too_many_requests")
+                .with_values([rate])
+                .into_response()
         }
     };
     if is_for_users && response.extensions().get::<Outage>().is_some() {
-        response = Problem::unavailable("your account cannot be reached right now").into_response();
+        response = Problem::unavailable("your account cannot be reached right now")
+            .because("own_account_unavailable")
+            .into_response();
     }
     let result = match response.status().as_u16() {
         ..400 => "ok",

@@ -62,7 +62,8 @@ impl PasswordChange {
         // Keeping the password is no change, so a help desk's stays temporary.
         if self.new_password == self.current_password {
             let detail = "the new password is the same as the current one";
-            return Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "weak_password", detail));
+            return Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "weak_password", detail)
+                .because("same_password"));
         }
         Ok((owner, crate::input::secret(Some(self.new_password), None)?))
     }

@@ -214,8 +214,9 @@ async fn set_sending_limit(
     Body(new): Body<SendingLimit>,
 ) -> Result<StatusCode, Problem> {
     let limit = new.recipients_per_hour.map(u32::try_from).transpose();
-    let limit =
-        limit.map_err(|_| Problem::invalid("`recipients_per_hour` is too large; send 0 for no limit"))?;
+    let limit = limit.map_err(|_| {
+        Problem::invalid("`recipients_per_hour` is too large; send 0 for no limit").because("limit_too_large")
+    })?;
     ports.account_set_sending_limit(&changeable(&ports, path.selector()?).await?, limit).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -96,6 +96,7 @@ impl From<TokenError> for Problem {
             }
             Rejection::Invalid => {
                 Self::invalid("a `domain-admin` needs `domains`, and a `site-admin` can have none")
+                    .because("token_scope")
             }
             _ => Self::unavailable(rejection.to_string()),
         }
@@ -152,7 +153,7 @@ async fn create_token(
     let created = environment.now();
     let given = new.expires.map(|text| input::time("expires", &text)).transpose()?;
     if given.is_some_and(|expires| expires <= created) {
-        return Err(Problem::invalid("`expires` is in the past"));
+        return Err(Problem::invalid("`expires` is in the past").because("time_in_past"));
     }
     let mut random = [0; 32];
     environment.fill_random(&mut random);

@@ -80,7 +80,10 @@ fn time(field: &str, text: Option<String>) -> Result<Option<PointInTime>, Proble
     let parse = |text: String| {
         let time = text.parse::<jiff::Timestamp>().ok();
         let millis = time.and_then(|time| u64::try_from(time.as_millisecond()).ok());
-        let unreadable = || Problem::invalid(format!("`{field}` is not a time such as 2026-03-01T09:30:00Z"));
+        let unreadable = || {
+            Problem::invalid(format!("`{field}` is not a time such as 2026-03-01T09:30:00Z"))
+                .because("invalid_time")
+        };
         Ok(PointInTime::At(Timestamp(millis.ok_or_else(unreadable)?)))
     };
     text.map(parse).transpose()

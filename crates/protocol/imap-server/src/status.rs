@@ -16,6 +16,9 @@ pub(crate) fn to_completion(error: &StoreError) -> Completion {
         StoreError::Unavailable(_) | StoreError::NotLeader { .. } | StoreError::WrongGroup { .. } => {
             (ResponseCode::Unavailable, "Mail storage is not available, try again")
         }
+        StoreError::SourceUnavailable(_) => {
+            (ResponseCode::Unavailable, "Users cannot be looked up at present, try again")
+        }
         StoreError::Overloaded => (ResponseCode::Unavailable, "Server is overloaded, try again"),
         StoreError::NoSpace => (ResponseCode::Unavailable, "No room for more mail at present"),
         StoreError::OutcomeUnknown => (ResponseCode::Unavailable, "The outcome of the command is unknown"),
@@ -29,9 +32,8 @@ pub(crate) fn to_completion(error: &StoreError) -> Completion {
             (ResponseCode::Limit, "Your filters have used too much time, try again later")
         }
         StoreError::Limit(_) => (ResponseCode::Limit, "The command exceeds a resource limit"),
-        StoreError::AmbiguousAddress(_) | StoreError::Internal(_) => {
-            (ResponseCode::ServerBug, "Internal error")
-        }
+        StoreError::Refused(_) => (ResponseCode::Cannot, "The server does not accept this request"),
+        StoreError::Internal(_) => (ResponseCode::ServerBug, "Internal error"),
     };
     Completion { condition: Condition::No, code: Some(Code::Plain(code)), text: text.into() }
 }
@@ -124,7 +126,7 @@ pub(crate) fn for_target(error: StoreError) -> crate::completion::Failure {
 /// Maps an upload error. Exceeding the account's concurrent upload limit is not this message's fault.
 pub(crate) fn for_upload(error: StoreError) -> crate::completion::Failure {
     match error {
-        StoreError::Limit(ReachedLimit::Described(_)) => {
+        StoreError::Limit(ReachedLimit::Spool { .. }) => {
             let text = "Too many uploads in progress, try again later";
             Completion::no(ResponseCode::Limit, text).into()
         }
@@ -157,7 +159,9 @@ mod tests {
         check(StoreError::NoSpace, "UNAVAILABLE");
         check(StoreError::OutcomeUnknown, "UNAVAILABLE");
         check(StoreError::ContentUnavailable, "UNAVAILABLE");
-        check(StoreError::limit("secret"), "LIMIT");
+        check(ReachedLimit::Unknown { text: "secret".into() }, "LIMIT");
+        check(mailstore::Refusal::NotAMember { address: "secret".into() }, "CANNOT");
+        check(mailstore::SourceOutage::Timeout, "UNAVAILABLE");
         check(StoreError::Internal("secret".to_owned()), "SERVERBUG");
         check(Rejection::NoSuchAccount, "AUTHORIZATIONFAILED");
         check(Rejection::AccountExists, "AUTHORIZATIONFAILED");

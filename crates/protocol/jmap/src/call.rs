@@ -109,7 +109,13 @@ impl<'a> Call<'a> {
     ) -> Result<T, Failure> {
         let before = std::mem::replace(&mut self.may_have_changed, true);
         let result = change.await;
-        if matches!(result, Err(StoreError::Rejected(_) | StoreError::Limit(_) | StoreError::NoSpace)) {
+        if matches!(
+            result,
+            Err(StoreError::Rejected(_)
+                | StoreError::Refused(_)
+                | StoreError::Limit(_)
+                | StoreError::NoSpace)
+        ) {
             self.may_have_changed = before;
         }
         Ok(result?)

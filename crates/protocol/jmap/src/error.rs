@@ -172,6 +172,7 @@ impl From<StoreError> for MethodError {
     fn from(error: StoreError) -> Self {
         logins::log_error(&error);
         match error {
+            StoreError::Refused(refusal) => Self::new(FORBIDDEN, refusal.to_string()),
             StoreError::Limit(limit) => Self::too_large(limit.to_string()),
             StoreError::Rejected(Rejection::NoSuchMessage | Rejection::NoSuchMailbox) => Self::REMOVED,
             StoreError::Rejected(Rejection::NoSuchAccount) => Self::bare(NO_ACCOUNT),
@@ -310,6 +311,7 @@ impl From<StoreError> for Failure {
                 _ if error.kind() == ErrorKind::Client => SetError::new("forbidden", text),
                 _ => return Self::Call(error.into()),
             },
+            StoreError::Refused(_) => SetError::new("forbidden", text),
             StoreError::Limit(_) => SetError::new("overQuota", text),
             StoreError::OutcomeUnknown => return Self::Call(MethodError::from(error).after_changes()),
             _ => return Self::Call(error.into()),
@@ -327,7 +329,9 @@ mod tests {
             (Rejection::NoSuchAccount.into(), "accountNotFound", 404),
             (Rejection::AccountNotActive.into(), "forbidden", 403),
             (Rejection::ContentLost.into(), "serverFail", 500),
-            (StoreError::limit("too long"), "requestTooLarge", 413),
+            (mailstore::ReachedLimit::QueryTime.into(), "requestTooLarge", 413),
+            (mailstore::Refusal::ReservedPrefix.into(), "forbidden", 403),
+            (mailstore::SourceOutage::Timeout.into(), "serverUnavailable", 503),
             (Rejection::BeingRestored.into(), "serverUnavailable", 503),
             (StoreError::Overloaded, "serverUnavailable", 503),
         ] {

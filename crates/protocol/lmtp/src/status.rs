@@ -94,7 +94,8 @@ impl Status {
             | StoreError::OutcomeUnknown
             | StoreError::ContentUnavailable
             | StoreError::OffloadUnavailable
-            | StoreError::AmbiguousAddress(_)
+            | StoreError::SourceUnavailable(_)
+            | StoreError::Refused(_)
             | StoreError::Internal(_) => try_later(),
         }
     }
@@ -228,7 +229,8 @@ mod tests {
         let refused = |rejection| STATUS.delivered(&DeliveryOutcome::Refused(rejection));
         check(&STATUS.delivered(&DeliveryOutcome::Done), "250 2.0.0 ");
         check(&later(StoreError::NoSpace), "452 4.3.1 ");
-        check(&later(StoreError::limit("spool")), "452 4.3.1 ");
+        check(&later(mailstore::ReachedLimit::Spool { setting: "spool".into() }.into()), "452 4.3.1 ");
+        check(&later(mailstore::SourceOutage::Timeout.into()), "451 4.3.0 ");
         check(&later(StoreError::Overloaded), "451 4.3.2 ");
         check(&later(StoreError::unavailable("x")), "451 4.3.0 ");
         check(&later(StoreError::NotLeader { hint: None }), "451 4.3.0 ");

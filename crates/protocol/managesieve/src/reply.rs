@@ -119,6 +119,10 @@ impl line_protocol::Reply for Reply {
         {
             return Self::no(text).with(code);
         }
+        if let StoreError::Limit(limit) = error {
+            let reply = Self::no("The command exceeds a resource limit");
+            return if limit.is_temporary() { reply.with(Code::TryLater) } else { reply };
+        }
         match error.kind() {
             ErrorKind::Client => Self::no("Session is not valid any more"),
             ErrorKind::Transient => {

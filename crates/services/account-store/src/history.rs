@@ -11,7 +11,7 @@ use mailstore::support::{
     Actor, Attribution, History, HistoryItem, HistoryQuery, Party, Tallies, TallyEviction, clipped,
 };
 use mailstore::time::Timestamp;
-use mailstore::{AccountId, GroupId, StoreError};
+use mailstore::{AccountId, GroupId, Refusal, StoreError};
 use mailstore_engine::read;
 
 use crate::store::AccountStore;
@@ -140,9 +140,7 @@ impl AccountStore {
 
     /// Returns a page of an account's history.
     pub async fn history(&self, account: AccountId, query: HistoryQuery) -> Result<History, StoreError> {
-        let retention = self
-            .history_retention()
-            .ok_or(StoreError::limit("the history is switched off (`history.retention`)"))?;
+        let retention = self.history_retention().ok_or(StoreError::Refused(Refusal::HistoryOff))?;
         let now = self.steady_now();
         let group = self.group_of(account);
         let counted = {

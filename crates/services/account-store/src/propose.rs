@@ -1,7 +1,6 @@
 //! Proposes commands to a group's log.
 
 use futures::future::BoxFuture;
-use mailstore::GroupId;
 use mailstore::command::{AccountCommand, Command, Entry, InlineBlob, MailboxCommand, Properties, Subject};
 use mailstore::policy::{ClockTrust, EntryPolicy, Guard, Origin};
 use mailstore::ports::Caller;
@@ -9,7 +8,7 @@ use mailstore::support::{Attribution, HistoryItem, HistoryKind};
 use mailstore::transfer::TransferCommand;
 use mailstore::undelete::SelfServicePolicy;
 use mailstore::urlauth::AccessKey;
-use mailstore::{AccountId, BlobId, Rejection, Reply, RequestId, StoreError, codec};
+use mailstore::{AccountId, BlobId, GroupId, ReachedLimit, Rejection, Reply, RequestId, StoreError, codec};
 use replicas::random;
 use topology::FeatureLevel;
 
@@ -263,7 +262,7 @@ fn check_readable(entry: &Entry) -> Result<(), StoreError> {
         Command::Mailbox(MailboxCommand::Annotate(annotate)) if annotate.search.is_some()
     );
     if has_search && codec::decode_entry(codec::encode_entry(entry)).is_err() {
-        Err(StoreError::limit("a saved search is nested too deeply"))
+        Err(ReachedLimit::SavedSearchDepth.into())
     } else {
         Ok(())
     }

@@ -12,7 +12,7 @@ use mailstore::account_lists::{
 };
 use mailstore::domain::DomainName;
 use mailstore::ports::{AccountLists, AccountPage, TenantAdministration};
-use mailstore::{AccountId, ErrorKind, StoreError};
+use mailstore::{AccountId, ErrorKind, Refusal, StoreError};
 
 use crate::AccountRouter;
 use crate::domain_index::CONCURRENT_CALLS_MAX;
@@ -178,5 +178,5 @@ fn parse_cursor(text: &str) -> Result<NamedAccount, StoreError> {
 }
 
 fn not_a_cursor() -> StoreError {
-    StoreError::limit("`after` is not the `next` of a page")
+    Refusal::InvalidCursor.into()
 }

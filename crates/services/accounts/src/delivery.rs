@@ -46,7 +46,8 @@ pub fn refusal(error: &StoreError) -> RecipientRefusal {
         | StoreError::ContentUnavailable
         | StoreError::OffloadUnavailable
         | StoreError::Limit(_)
-        | StoreError::AmbiguousAddress(_)
+        | StoreError::SourceUnavailable(_)
+        | StoreError::Refused(_)
         | StoreError::Internal(_) => RecipientRefusal::Temporary,
     }
 }

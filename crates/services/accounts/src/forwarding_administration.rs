@@ -14,7 +14,7 @@ use mailstore::login::Protocols;
 use mailstore::ports::{AccountPage, AccountSelector, Administration, BoxStream, ForwardingAdministration};
 use mailstore::query::AccountInfo;
 use mailstore::target::{BoundTargets, Target};
-use mailstore::{AccountId, StoreError};
+use mailstore::{AccountId, Refusal, StoreError};
 
 use crate::AccountRouter;
 use crate::addresses::check_new_address;
@@ -154,7 +154,7 @@ impl AccountRouter {
         let is_new = |address: &&Address| stored.iter().all(|target| target.address != **address);
         for address in targets.iter().filter(is_new).take(FORWARD_TARGETS_MAX) {
             if self.reaches_nobody(address).await? {
-                return Err(StoreError::limit("one of the new addresses does not exist"));
+                return Err(Refusal::UnknownTarget.into());
             }
         }
         Ok(())

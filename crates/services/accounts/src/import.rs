@@ -18,7 +18,7 @@ use mailstore::ports::{
     in_batches, store_content,
 };
 use mailstore::script::{Script, ScriptCommand};
-use mailstore::{AccountId, BlobId, MailboxId, Rejection, Reply, StoreError, Uid, UidSet};
+use mailstore::{AccountId, BlobId, MailboxId, Refusal, Rejection, Reply, StoreError, Uid, UidSet};
 
 use crate::AccountRouter;
 
@@ -85,9 +85,7 @@ impl Import for AccountRouter {
         if let Some(name) = &extras.active_script
             && self.script_list(account).await?.withheld.contains(name)
         {
-            return Err(StoreError::limit(
-                "somebody else may have written this script; check it, and run `facteur sieve activate`",
-            ));
+            return Err(Refusal::UntrustedScript.into());
         }
         let account = self.select(account).await?;
         let AccountExtras { subscriptions, scripts, active_script, annotations, rights } = extras;

@@ -12,7 +12,7 @@ use mailstore::members::{Conversion, MemberEntry, MemberState, Members, MembersC
 use mailstore::ports::AccountSelector;
 use mailstore::query::AccountInfo;
 use mailstore::target::{Binding, BoundTargets};
-use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
+use mailstore::{AccountId, Refusal, Rejection, StoreError};
 
 use crate::AccountRouter;
 use crate::addresses::is_removed;
@@ -90,10 +90,7 @@ impl AccountRouter {
         };
         match info.map(|info| info.account).filter(is_eligible) {
             Some(member) => Ok((member.id, member.address)),
-            None => Err(refusal(format!(
-                "{address} cannot be a member: only other accounts of the same domain can; a forward reaches team addresses and \
-                 external ones"
-            ))),
+            None => Err(Refusal::IneligibleMember { address: address.as_str().into() }.into()),
         }
     }
 
@@ -115,7 +112,7 @@ impl AccountRouter {
             if named.is_empty() {
                 let holder = self.address_holder(address).await?;
                 let entry = entries.iter().find(|entry| Some(entry.account) == holder);
-                named.push(entry.ok_or_else(|| refusal(format!("{address} is not a member")))?);
+                named.push(entry.ok_or_else(|| Refusal::NotAMember { address: address.as_str().into() })?);
             }
             leaving.extend(named.into_iter().map(|entry| (entry.account, entry.address.clone())));
         }
@@ -165,9 +162,7 @@ impl AccountRouter {
             conversion.targets.insert(found.target);
         }
         if conversion.members.is_empty() {
-            return Err(StoreError::limit(
-                "no target is an account of the same domain, so nobody could read the mail",
-            ));
+            return Err(Refusal::NoReader.into());
         }
         Ok(conversion)
     }
@@ -177,10 +172,7 @@ impl AccountRouter {
         let account = match (reach, &target.binding) {
             (Reach::Unknown, _) => return Err(NO_LOOKUP),
             (_, Binding::Pending) | (Reach::Nobody | Reach::Account(_), Binding::Elsewhere) => {
-                return Err(refusal(format!(
-                    "the target {} is pending; create its account, or remove it from the targets",
-                    target.address
-                )));
+                return Err(Refusal::PendingTarget { address: target.address.to_string().into() }.into());
             }
             (Reach::Nobody, _) => return Ok(Successor::Nothing),
             (Reach::Elsewhere, _) => return Ok(Successor::Forward),
@@ -205,8 +197,4 @@ impl AccountRouter {
 fn is_displaced(entry: &MemberEntry, added: &Members) -> bool {
     matches!(entry.state, MemberState::Blocked | MemberState::Removed)
         && added.values().any(|address| *address == entry.address)
-}
-
-fn refusal(reason: String) -> StoreError {
-    ReachedLimit::Described(reason.into()).into()
 }

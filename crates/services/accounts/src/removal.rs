@@ -10,7 +10,7 @@ use mailstore::plural::counted;
 use mailstore::ports::{AccountScope, Administration, BoxStream, TenantAdministration};
 use mailstore::query::AccountInfo;
 use mailstore::support::{RemovalRequest, RemovalStep, check_removal_id};
-use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
+use mailstore::{AccountId, Reason, Refusal, Rejection, StoreError};
 
 use crate::AccountRouter;
 
@@ -34,7 +34,7 @@ impl AccountRouter {
         scope: &AccountScope,
         mut request: RemovalRequest,
     ) -> Result<Steps, StoreError> {
-        request.check(!matches!(scope, AccountScope::Account(_))).map_err(StoreError::limit)?;
+        request.check(!matches!(scope, AccountScope::Account(_)))?;
         let selection = request.selection.get_or_insert_default();
         // Trash is emptied folder by folder, and a folder that has left it since the count is no error.
         if let AccountScope::Account(account) = scope
@@ -73,11 +73,8 @@ impl AccountRouter {
         let removals = async move {
             let found = removal.counted.load(Ordering::Relaxed);
             if found > expected {
-                let refusal = format!(
-                    "nothing was removed: the selection has {}, more than the {expected} expected",
-                    counted(found, "message")
-                );
-                return Err(StoreError::Limit(ReachedLimit::Described(refusal.into())));
+                let found = counted(found, "message").to_string().into();
+                return Err(Refusal::RemovalExceeded { found, expected: expected.to_string().into() }.into());
             }
             router.walk(&scope, Arc::new(move |account| Box::pin(Arc::clone(&removal).remove(account)))).await
         };
@@ -89,7 +86,7 @@ impl AccountRouter {
         scope: &AccountScope,
         id: String,
     ) -> Result<Steps, StoreError> {
-        check_removal_id(&id).map_err(StoreError::limit)?;
+        check_removal_id(&id)?;
         let router = self.clone();
         self.walk(scope, Arc::new(move |account| Box::pin(router.clone().undo(account, id.clone())))).await
     }
@@ -122,18 +119,26 @@ impl AccountRouter {
     }
 }
 
+fn failed(error: &StoreError) -> RemovalStep {
+    let Reason { code, values } = error.reason();
+    RemovalStep {
+        failure: Some(error.to_string()),
+        failure_code: Some(code),
+        failure_values: values,
+        ..RemovalStep::default()
+    }
+}
+
 async fn step_of(listed: Result<AccountInfo, StoreError>, visit: Visit) -> Result<RemovalStep, StoreError> {
-    let failed =
-        |error: StoreError| RemovalStep { failure: Some(error.to_string()), ..RemovalStep::default() };
     let account = match listed {
         Ok(info) => info.account,
-        Err(error) => return Ok(failed(error)),
+        Err(error) => return Ok(failed(&error)),
     };
     let step = match visit(account.id).await {
-        Err(refusal @ StoreError::Limit(_)) => return Err(refusal),
+        Err(refusal @ StoreError::Refused(_)) => return Err(refusal),
         // It was purged after it was listed.
         Err(StoreError::Rejected(Rejection::NoSuchAccount)) => RemovalStep::default(),
-        visited => visited.unwrap_or_else(failed),
+        visited => visited.unwrap_or_else(|error| failed(&error)),
     };
     Ok(RemovalStep { account: account.id.to_string(), address: account.address.to_string(), ..step })
 }

@@ -16,7 +16,7 @@ use mailstore::standing::SourceLogin;
 use mailstore::support::{
     Actor, History, HistoryQuery, Inventory, InventoryKind, Party, RemovalRequest, SupportCommand,
 };
-use mailstore::{AccountId, Rejection, Reply, StoreError};
+use mailstore::{AccountId, Refusal, Rejection, Reply, StoreError};
 
 use crate::AccountRouter;
 use crate::removal::Steps;
@@ -50,9 +50,7 @@ impl SupportAdministration for AccountRouter {
             Ok(other) => {
                 Err(StoreError::Internal(format!("unexpected reply to securing an account: {other:?}")))
             }
-            Err(StoreError::Rejected(Rejection::Secret)) => {
-                Err(StoreError::limit("securing this account needs a new password"))
-            }
+            Err(StoreError::Rejected(Rejection::Secret)) => Err(Refusal::PasswordNeeded.into()),
             Err(error) => Err(error),
         }
     }

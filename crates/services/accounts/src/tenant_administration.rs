@@ -19,7 +19,7 @@ use mailstore::ports::{
 };
 use mailstore::query::AccountInfo;
 use mailstore::rights::{GrantChange, Grantee, Rights};
-use mailstore::{AccountId, Rejection, StoreError};
+use mailstore::{AccountId, Refusal, Rejection, StoreError};
 use router::Listing;
 
 use crate::AccountRouter;
@@ -166,7 +166,7 @@ impl TenantAdministration for AccountRouter {
 
     async fn shared_account_add(&self, add: SharedAccountAdd) -> Result<AccountId, StoreError> {
         if add.members.is_empty() {
-            return Err(StoreError::limit("an account without a password needs at least one member"));
+            return Err(Refusal::MemberNeeded.into());
         }
         let creation = Creation {
             address: add.address,

@@ -9,7 +9,7 @@ use mailstore::border::Agent;
 use mailstore::ports::{AccountSelector, Login};
 use mailstore::standing::{HeldLogin, SourceLogin, Standing};
 use mailstore::support::Attribution;
-use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
+use mailstore::{AccountId, Rejection, SourceOutage, StoreError};
 
 use crate::guard::{Guard, Ports};
 use crate::policy::Authority;
@@ -58,7 +58,7 @@ impl Ports {
         login_name: Option<Address>,
     ) -> Result<SourceLogin, StoreError> {
         match self.sources.source_login(account, client, login_name).await {
-            Err(StoreError::Limit(ReachedLimit::SourceTimeout | ReachedLimit::SharedAddress)) => {
+            Err(StoreError::SourceUnavailable(SourceOutage::Timeout | SourceOutage::SharedAddress)) => {
                 Err(StoreError::unavailable("the identity source cannot confirm the login"))
             }
             answer => answer,

@@ -173,6 +173,10 @@ pub struct RemovalFailure {
     pub account: Option<String>,
     /// Why the account failed.
     pub reason: String,
+    /// If an error is the cause: its name, as in the `reason` of an error response.
+    pub code: Option<String>,
+    /// The variable parts of that error's message.
+    pub values: Vec<String>,
 }
 
 impl Removal {
@@ -192,7 +196,12 @@ impl Removal {
         if let Some(reason) = step.failure
             && self.failures.len() < FAILURES_MAX
         {
-            self.failures.push(RemovalFailure { account: given(step.address), reason });
+            self.failures.push(RemovalFailure {
+                account: given(step.address),
+                reason,
+                code: step.failure_code,
+                values: step.failure_values,
+            });
         }
     }
 

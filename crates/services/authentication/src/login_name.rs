@@ -8,7 +8,7 @@ use mailstore::account::{Account, AccountState, Credentials};
 use mailstore::address::Address;
 use mailstore::login::Protocols;
 use mailstore::login_method::{LoginMethod, OwnerLookup, SourceLink};
-use mailstore::{ReachedLimit, Rejection, StoreError};
+use mailstore::{Rejection, SourceOutage, StoreError};
 use mailstore_engine::read;
 use sasl::{IdentityQuery, KnownUser, UserProfile};
 
@@ -18,8 +18,7 @@ use crate::provisioning::{Provisioner, has_address};
 /// MTAs usually retry a message.
 const MISSING_OWNER_DEFERRAL: Duration = Duration::from_hours(7 * 24);
 /// The temporary error for that mail.
-const OWNER_MISSING: StoreError =
-    StoreError::limit("the identity source does not find the account's owner by their login names");
+const OWNER_MISSING: StoreError = StoreError::SourceUnavailable(SourceOutage::OwnerMissing);
 
 impl Provisioner {
     /// Repeats a query for an account's address under its login names, and then under one that the source lists for the address.
@@ -84,7 +83,7 @@ impl Provisioner {
     ) -> Result<Option<(Address, UserProfile)>, StoreError> {
         let names = self.identities.login_names(address).await.map_err(|error| {
             tracing::debug!(%address, %error, "failed to list the login names of an address in the identity source");
-            StoreError::Limit(ReachedLimit::SourceTimeout)
+            StoreError::SourceUnavailable(SourceOutage::Timeout)
         })?;
         let mut locked = None;
         for name in names {
@@ -149,7 +148,7 @@ impl Provisioner {
             }
         }
         if has_new_address {
-            return Err(ReachedLimit::OtherOwner.into());
+            return Err(SourceOutage::OtherOwner.into());
         }
         Err(self.refuse_for_missing_owner(account, link).await)
     }

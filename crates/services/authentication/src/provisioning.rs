@@ -15,14 +15,13 @@ use mailstore::domain::DomainName;
 use mailstore::login_method::{LoginMethod, SourceLink};
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::source_key::SourceKey;
-use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
+use mailstore::{AccountId, Rejection, SourceOutage, StoreError};
 use sasl::{IdentityQuery, IdentitySource, KnownUser, UserProfile};
 
 use crate::vacated_address::Evidence;
 
 /// The error when an account cannot take its user's new address. It is temporary: an operator has to remove the cause.
-const NOT_RENAMED: StoreError =
-    StoreError::limit("the account cannot take its address from the identity source");
+const NOT_RENAMED: StoreError = StoreError::SourceUnavailable(SourceOutage::NotRenamed);
 /// A domain in which no user has an address (RFC 2606).
 pub(crate) const NO_DOMAIN: &str = "facteur.invalid";
 /// Maximum number of aliases by which the owner of an account is looked for.
@@ -38,7 +37,7 @@ impl Provisioner {
     /// Looks a user up in the identity sources. An address that several users share names none.
     ///
     /// # Errors
-    /// [`ReachedLimit::SourceTimeout`], [`ReachedLimit::SharedAddress`], or an internal error if the user's data cannot be decoded.
+    /// [`SourceOutage::Timeout`], [`SourceOutage::SharedAddress`], or an internal error if the user's data cannot be decoded.
     pub(crate) async fn look_up_in_sources(
         &self,
         query: &IdentityQuery,
@@ -46,7 +45,7 @@ impl Provisioner {
     ) -> Result<Option<KnownUser>, StoreError> {
         match self.ask_sources(query, account).await? {
             Some(KnownUser { profile: Some(shared), .. }) if !shared.members.is_empty() => {
-                Err(ReachedLimit::SharedAddress.into())
+                Err(SourceOutage::SharedAddress.into())
             }
             user => Ok(user),
         }
@@ -79,7 +78,7 @@ impl Provisioner {
             if error.is_retryable() {
                 // An unreachable source is logged once, not for each lookup.
                 tracing::debug!(%user, ?account, %error, "failed to look up user in the identity source");
-                return ReachedLimit::SourceTimeout.into();
+                return SourceOutage::Timeout.into();
             }
             tracing::error!(%user, ?account, %error, "failed to decode the credentials of a user");
             StoreError::Internal(error.to_string())
@@ -89,7 +88,7 @@ impl Provisioner {
     /// Returns the address record of a user from an identity source, creating the account if needed.
     ///
     /// # Errors
-    /// If the source or storage is unavailable, and [`ReachedLimit::OtherOwner`] if an operator has to decide whose the address is.
+    /// If the source or storage is unavailable, and [`SourceOutage::OtherOwner`] if an operator has to decide whose the address is.
     pub(crate) async fn provision(
         &self,
         profile: UserProfile,
@@ -169,7 +168,7 @@ impl Provisioner {
     /// Returns the address record of a user who authenticated with an access token, creating the account if needed.
     ///
     /// # Errors
-    /// If storage is unavailable, and [`ReachedLimit::OtherOwner`] if the address is an alias, or a rename has vacated it.
+    /// If storage is unavailable, and [`SourceOutage::OtherOwner`] if the address is an alias, or a rename has vacated it.
     pub(crate) async fn provision_by_token(&self, address: Address) -> Result<AddressRecord, StoreError> {
         if self.store.router()?.record_in_use(&address).await?.is_none() {
             Box::pin(self.check_not_vacated(&address, Evidence::MayBeStale)).await?;
@@ -239,7 +238,7 @@ impl Provisioner {
     /// Ties a locally led account without a password to the user who has its address, and copies their quota.
     ///
     /// # Errors
-    /// Only [`ReachedLimit::OtherOwner`], if that user has another account.
+    /// Only [`SourceOutage::OtherOwner`], if that user has another account.
     pub(crate) async fn sync(&self, account: &Account, profile: &UserProfile) -> Result<(), StoreError> {
         if !has_address(account, &profile.address) || profile.conflicts_with(account) {
             return Ok(());
@@ -363,7 +362,9 @@ impl Provisioner {
                 Ok(())
             };
             match followed {
-                Err(StoreError::Limit(ReachedLimit::SourceTimeout | ReachedLimit::SharedAddress)) => Ok(()),
+                Err(StoreError::SourceUnavailable(SourceOutage::Timeout | SourceOutage::SharedAddress)) => {
+                    Ok(())
+                }
                 checked => checked,
             }
         })
@@ -438,22 +439,22 @@ pub(crate) fn has_address(account: &Account, address: &Address) -> bool {
     account.address == *address || address.other_spellings().contains(&account.address)
 }
 
-/// Logs that a user's address is an alias of an account, and returns [`ReachedLimit::OtherOwner`].
+/// Logs that a user's address is an alias of an account, and returns [`SourceOutage::OtherOwner`].
 fn report_alias(account: AccountId, alias: &Address) -> StoreError {
     tracing::warn!(
         %account, %alias,
         "an external user cannot log in, because their address is an alias of another account, which receives their mail; run \
          `facteur alias remove ALIAS`, and if that account is theirs, rename it to this address"
     );
-    ReachedLimit::OtherOwner.into()
+    SourceOutage::OtherOwner.into()
 }
 
-/// Logs that the source has given an account's address to a user with another ID, and returns [`ReachedLimit::OtherOwner`].
+/// Logs that the source has given an account's address to a user with another ID, and returns [`SourceOutage::OtherOwner`].
 pub(crate) fn report_other_owner(account: &Account) -> StoreError {
     tracing::warn!(
         account = %account.id, address = %account.address,
         "the identity source gives this account's address to a user with another ID, so logins and mail fail temporarily; for the \
          same person run `facteur account passwd ADDRESS --from-source`, and otherwise rename the account"
     );
-    ReachedLimit::OtherOwner.into()
+    SourceOutage::OtherOwner.into()
 }

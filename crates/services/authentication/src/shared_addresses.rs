@@ -6,7 +6,7 @@ use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::domain::DomainName;
 use mailstore::forwarding::{ForwardingCommand, Targets, parse_target};
 use mailstore::target::{BoundTargets, Target};
-use mailstore::{ReachedLimit, Rejection, StoreError};
+use mailstore::{Rejection, SourceOutage, StoreError};
 use mailstore_engine::read;
 use sasl::{IdentityQuery, UserProfile};
 
@@ -21,7 +21,7 @@ impl Provisioner {
     pub async fn provision_shared(&self, address: &Address) -> Result<Option<AddressRecord>, StoreError> {
         let members = match self.members(address).await {
             Ok(Some(members)) => members,
-            Err(error @ StoreError::Limit(ReachedLimit::IncompleteAlias)) => return Err(error),
+            Err(error @ StoreError::SourceUnavailable(SourceOutage::IncompleteAlias)) => return Err(error),
             Ok(None) | Err(_) => return Ok(None),
         };
         let router = self.store.router()?;
@@ -37,7 +37,7 @@ impl Provisioner {
                 if has_address(team, &user.address) {
                     self.store.router()?.dissolve_source_team(team.id).await?;
                     // The sender's next attempt creates the user's account.
-                    return Err(ReachedLimit::OtherOwner.into());
+                    return Err(SourceOutage::OtherOwner.into());
                 }
                 parse_target(user.address.as_str()).into_iter().collect()
             }
@@ -67,11 +67,11 @@ impl Provisioner {
         let anywhere = DomainName::parse(NO_DOMAIN).and_then(|name| name.address_for(address));
         if self.profile_for(anywhere.ok_or(Rejection::NoSuchAddress)?).await?.is_some() {
             tracing::warn!(%address, "the identity source finds several users by the local part alone; they do not share the address");
-            return Err(ReachedLimit::OtherOwner.into());
+            return Err(SourceOutage::OtherOwner.into());
         }
         if shared.has_more_members {
             tracing::warn!(%address, users = shared.members.len(), "an alias has too many users, or the identity source does not return all of them; deferring its mail");
-            return Err(ReachedLimit::IncompleteAlias.into());
+            return Err(SourceOutage::IncompleteAlias.into());
         }
         Ok(Some(shared.members.into_iter().collect()))
     }

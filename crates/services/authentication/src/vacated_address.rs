@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use mailstore::account::Account;
 use mailstore::address::Address;
 use mailstore::login_method::LoginMethod;
-use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
+use mailstore::{AccountId, Rejection, SourceOutage, StoreError};
 use sasl::IdentityQuery;
 
 use crate::provisioning::Provisioner;
@@ -43,7 +43,7 @@ impl Provisioner {
     /// Checks that the user at an address is not the owner of an account that has vacated it.
     ///
     /// # Errors
-    /// [`ReachedLimit::OtherOwner`] if they may be the owner, and if the source or storage is unavailable.
+    /// [`SourceOutage::OtherOwner`] if they may be the owner, and if the source or storage is unavailable.
     pub(crate) async fn check_not_vacated(
         &self,
         address: &Address,
@@ -66,7 +66,7 @@ impl Provisioner {
              the address in the identity source, or for another person run `facteur account add ADDRESS` and then \
              `facteur account passwd ADDRESS --from-source`"
         );
-        Err(ReachedLimit::OtherOwner.into())
+        Err(SourceOutage::OtherOwner.into())
     }
 
     /// Returns whether the source may still give a former address of a locally led account to its owner.
@@ -94,7 +94,7 @@ impl Provisioner {
                     "the identity source does not have a renamed account's new address yet, so its mail is deferred; change the address \
                      in the source, or if the user has left, remove the account"
                 );
-                ReachedLimit::OtherOwner.into()
+                SourceOutage::OtherOwner.into()
             }
             Ok(false) => Rejection::NoSuchAddress.into(),
             Err(error) => error,

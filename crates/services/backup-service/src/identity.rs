@@ -5,7 +5,7 @@ use mailstore::account::Account;
 use mailstore::address::Address;
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::time::Timestamp;
-use mailstore::{AccountId, Rejection, StoreError};
+use mailstore::{AccountId, Refusal, Rejection, StoreError};
 
 use crate::error::store_error;
 use crate::service::BackupService;
@@ -129,7 +129,7 @@ pub(crate) fn only_shares_id(account: &Account, saved: &Account) -> bool {
 
 /// Returns the error for an address that may mean several accounts.
 pub(crate) fn ambiguous(detail: &str) -> StoreError {
-    StoreError::AmbiguousAddress(detail.to_owned())
+    Refusal::AmbiguousAddress { detail: detail.into() }.into()
 }
 
 /// Returns whether an address in this cluster's backup means its current holder, given the account in the last run.

@@ -13,7 +13,7 @@ use mailstore::emails::query::{
 use mailstore::emails::{ObjectType, State};
 use mailstore::message::{EmailId, ThreadId};
 use mailstore::search::SearchKey;
-use mailstore::{AccountId, MailboxId, Rejection, StoreError, UidSet};
+use mailstore::{AccountId, MailboxId, ReachedLimit, Rejection, StoreError, UidSet};
 use tokio::time::Instant;
 
 use crate::log;
@@ -159,9 +159,7 @@ impl EmailService {
             let held = (round >= UNLOCKED_ROUNDS).then_some(view);
             let reading = self.read_content(viewer.account, query, &unread, search, &mut findings);
             let read = tokio::time::timeout_at(until, Box::pin(reading)).await;
-            read.map_err(|_| {
-                StoreError::limit("the query takes too long; name a mailbox, or use fewer conditions")
-            })??;
+            read.map_err(|_| StoreError::Limit(ReachedLimit::QueryTime))??;
             view = match held {
                 Some(view) if are_in_place(&unread, search).await? => view,
                 stale => {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use mailstore::StoreError;
+use mailstore::{ReachedLimit, StoreError};
 use parking_lot::Mutex;
 
 /// The CPU time that a search has left. Clones share it.
@@ -34,7 +34,7 @@ impl CpuBudget {
     /// Fails with [`StoreError::Limit`] if no time is left.
     pub(crate) fn check(&self) -> Result<(), StoreError> {
         if self.left.lock().is_zero() {
-            return Err(StoreError::limit("search took too long"));
+            return Err(ReachedLimit::SearchTime.into());
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use mail_message::search::Casemap;
 use mail_message::thread::{ThreadHash, ThreadMessages, Threading};
 use mailstore::message::MessageRecord;
 use mailstore::search::{ThreadAlgorithm, ThreadMember};
-use mailstore::{StoreError, Uid};
+use mailstore::{ReachedLimit, StoreError, Uid};
 
 use crate::candidate::{Content, FoundMessage};
 
@@ -192,7 +192,7 @@ impl MessageKeys for ThreadKeyTable {
 
     fn check(&self) -> Result<(), StoreError> {
         if self.messages.references() > REFERENCES_MAX {
-            Err(StoreError::limit("too many references to thread"))
+            Err(ReachedLimit::ThreadReferences.into())
         } else {
             Ok(())
         }

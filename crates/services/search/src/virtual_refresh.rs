@@ -9,7 +9,7 @@ use mailstore::mailbox::Mailbox;
 use mailstore::ports::Caller;
 use mailstore::query::MailboxRef;
 use mailstore::virtual_mailbox::{RefreshKind, RefreshOptions};
-use mailstore::{AccountId, Rejection, StoreError, UidSet};
+use mailstore::{AccountId, ReachedLimit, Rejection, StoreError, UidSet};
 use mailstore_engine::read;
 use mailstore_engine::read::RefreshPlan;
 use tokio::time::{Instant, timeout};
@@ -89,7 +89,7 @@ impl SearchService {
     async fn match_sources(&self, account: AccountId, plan: &RefreshPlan) -> Result<Vec<UidSet>, StoreError> {
         let began = Instant::now();
         let budget = self.new_budget();
-        let too_many = || StoreError::limit("too many messages to match against a saved search");
+        let too_many = || StoreError::Limit(ReachedLimit::SavedSearchMessages);
         let now = i64::try_from(self.store.environment().now().seconds()).unwrap_or(i64::MAX);
         let mut matching = Vec::with_capacity(plan.source_changes.len());
         for source in &plan.source_changes {

@@ -37,13 +37,9 @@ impl NodeTenants for Node {
         let domain = self.store.read_subject(Subject::Domain(name.id()), |rows| Ok(read::domain(rows)?));
         Ok(DomainLookup {
             domain: domain.await?,
-            is_supported: true,
             is_complete,
             has_links,
             is_unconfirmed: self.backups.is_unconfirmed(),
-            has_lists: true,
-            has_identities: true,
-            keeps_borders: true,
         })
     }
 

@@ -27,7 +27,7 @@ use mailstore::support::{
     HistoryItem, HistoryKind, SubmissionChange, SubmissionLabel, SubmissionList, SubmissionSelection,
     submission_change,
 };
-use mailstore::{MailboxId, ModSeq, Rejection, Reply, RequestId, StoreError, UidSet};
+use mailstore::{MailboxId, ModSeq, ReachedLimit, Rejection, Reply, RequestId, StoreError, UidSet};
 use mailstore_engine::read;
 
 use crate::node::Node;
@@ -193,8 +193,7 @@ impl Emails for Node {
     ) -> Result<(), StoreError> {
         self.store.authorise(caller, Right::Change).await?;
         let mut swap = Box::new(swap.clone());
-        let checked = swap.new.enabled.map(Vacation::checked).transpose();
-        swap.new.enabled = checked.map_err(StoreError::limit)?;
+        swap.new.enabled = swap.new.enabled.map(Vacation::checked).transpose()?;
         let rules = self.store.read_account(caller.owner, |rows| Ok(read::login_rules(rows)?));
         if swap.new.enabled.is_some() && !rules.await?.protocols.contains(Protocols::SUBMISSION) {
             return Err(ForwardingError::SendingOff.into());
@@ -379,17 +378,16 @@ impl Node {
         // A message with more recipients than the limit has a refusal of its own.
         let is_beyond_limit =
             recipients <= limit && scheduled.recipients + recipients > limit * SCHEDULED_HOURS_MAX;
-        let reason = if quota
-            .is_some_and(|quota| scheduled.bytes + u64::from(submission.content.size) > quota)
-        {
-            "scheduled mail would exceed the size of the quota; cancel some, or send this message now"
-        } else if is_beyond_limit {
-            "scheduled mail would have too many recipients for the sending limit; cancel some, or send this message now"
-        } else {
-            return Ok(());
-        };
-        tracing::info!(account = %caller.owner, ?scheduled, reason, "refused to schedule a user's message");
-        Err(StoreError::limit(reason))
+        let reason =
+            if quota.is_some_and(|quota| scheduled.bytes + u64::from(submission.content.size) > quota) {
+                ReachedLimit::ScheduledBytes
+            } else if is_beyond_limit {
+                ReachedLimit::ScheduledRecipients
+            } else {
+                return Ok(());
+            };
+        tracing::info!(account = %caller.owner, ?scheduled, %reason, "refused to schedule a user's message");
+        Err(reason.into())
     }
 }
 

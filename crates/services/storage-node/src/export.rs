@@ -27,7 +27,6 @@ impl Node {
             self.store.read_messages(account, u64::MAX, move |rows| Ok(read::import_status(rows, mailbox)??));
         let stored = stored.await?;
         Ok(ImportStatus {
-            is_tracking: true,
             has_undelete: self.options.undelete.retention.is_some(),
             message_bytes_max: Some(self.options.message_bytes_max),
             ..stored

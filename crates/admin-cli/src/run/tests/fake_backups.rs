@@ -12,7 +12,7 @@ use mailstore::ports::backup::{
 };
 use mailstore::ports::{AccountSelector, BoxStream};
 use mailstore::time::{InternalDate, Timestamp};
-use mailstore::{ClusterId, GroupId, Rejection, StoreError, Uid};
+use mailstore::{ClusterId, GroupId, Refusal, Rejection, StoreError, Uid};
 
 /// The time of the first backup.
 const CREATED: Timestamp = Timestamp(1_700_000_000_000);
@@ -30,7 +30,7 @@ fn known(account: &AccountSelector) -> Result<Address, StoreError> {
             Err(Rejection::NoSuchAccount.into())
         }
         AccountSelector::Address(address) if address.as_str().starts_with("reused") => {
-            Err(StoreError::AmbiguousAddress("two accounts".to_owned()))
+            Err(Refusal::AmbiguousAddress { detail: "two accounts".into() }.into())
         }
         AccountSelector::Address(address) if address.as_str().starts_with("empty") => {
             Err(Rejection::NoSuchMailbox.into())

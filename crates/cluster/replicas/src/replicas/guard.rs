@@ -83,5 +83,5 @@ impl Replicas {
 
 fn refused(refusal: &Refusal) -> StoreError {
     tracing::info!(%refusal, "refused a topology change");
-    ReachedLimit::Described(refusal.to_string().into()).into()
+    ReachedLimit::UnsafeChange { cause: refusal.to_string().into() }.into()
 }

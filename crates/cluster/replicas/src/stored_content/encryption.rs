@@ -15,7 +15,7 @@ use encryption::{BODY_MAGIC, BODY_PIECE_BYTES, BodyCipher, BodyHeader};
 use mailstore::body_key::BodyKey;
 use mailstore::command::InlineBlob;
 use mailstore::ports::{BlobUpload, Piece, StoredBlob, push_content};
-use mailstore::{AccountId, BlobId, GroupId, StoreError};
+use mailstore::{AccountId, BlobId, GroupId, Refusal, StoreError};
 use parking_lot::Mutex;
 
 use super::{StoredContent, inline_blobs};
@@ -26,7 +26,7 @@ const STEP_BYTES: u64 = 16 * BODY_PIECE_BYTES as u64;
 const HEADERS_MAX: usize = 4_096;
 
 /// The error for content that would be mistaken for an encrypted body.
-const RESERVED_PREFIX: StoreError = StoreError::limit("the content starts with a reserved prefix");
+const RESERVED_PREFIX: StoreError = StoreError::Refused(Refusal::ReservedPrefix);
 
 /// Caches the headers of recently read large blobs, which are read in chunks.
 #[derive(Default)]

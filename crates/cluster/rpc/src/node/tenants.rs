@@ -81,7 +81,6 @@ impl Wire<proto::DomainResponse> for DomainLookup {
             has_links: wire.links_complete,
             is_unconfirmed: wire.is_unconfirmed,
             domain: Wire::from_wire(wire.encoded_domain)?,
-            ..Self::default()
         })
     }
 }

@@ -1,16 +1,14 @@
-//! Replies, rejections, errors and events.
-
-use std::borrow::Cow;
+//! Replies, rejections and events.
 
 use proto_convert::{decode, encode, enums, messages, oneofs};
 
 use super::{Outcome, Required, Wire, proto};
 use crate::border::BorderError;
 use crate::domain::DomainError;
-use crate::error::{DecodeError, Outage, ReachedLimit, Rejection, StoreError};
+use crate::error::{DecodeError, Rejection};
 use crate::event::Event;
 use crate::forwarding::ForwardingError;
-use crate::ids::{AccountId, GroupId, MailboxId};
+use crate::ids::{AccountId, MailboxId};
 use crate::login::AppPasswordError;
 use crate::members::MembersError;
 use crate::name::NameError;
@@ -153,109 +151,6 @@ impl Wire<proto::Event> for Event {
             Kind::AccountChanged(_) => {
                 Self::AccountChanged { account: account?, credentials_version: wire.credentials_version }
             }
-        })
-    }
-}
-
-/// Maximum length of a cause that another process reports, in characters.
-const CAUSE_CHARS_MAX: usize = 512;
-
-/// Makes another process's text safe for a log line, a terminal or a protocol response.
-fn cause(text: &str) -> Cow<'static, str> {
-    let printable = text.chars().filter(|character| !character.is_control());
-    printable.take(CAUSE_CHARS_MAX).collect()
-}
-
-/// Released versions send and recognise these errors as texts, which therefore never change.
-const AMBIGUOUS_ADDRESS: &str = "ambiguous address: ";
-const NAMED_OUTAGES: [Outage; 8] = [
-    Outage::Unreachable,
-    Outage::AccountMoving,
-    Outage::NoBackups,
-    Outage::NoSuchCluster,
-    Outage::ReplicaBehind,
-    Outage::NewVoterBehind,
-    Outage::QuorumBehind,
-    Outage::AccountsAwaited,
-];
-const NAMED_LIMITS: [ReachedLimit; 7] = [
-    ReachedLimit::SharedAddress,
-    ReachedLimit::IncompleteAlias,
-    ReachedLimit::UploadBudget,
-    ReachedLimit::ScriptBudget,
-    ReachedLimit::SourceTimeout,
-    ReachedLimit::OtherOwner,
-    ReachedLimit::Offloading,
-];
-
-fn limit_text(limit: &ReachedLimit) -> &str {
-    match limit {
-        ReachedLimit::UploadBudget => "the account has uploaded too much (`quota.upload_factor`)",
-        ReachedLimit::ScriptBudget => {
-            "the account's scripts have used too much CPU time (`sieve.cpu_per_hour_max`)"
-        }
-        ReachedLimit::Offloading => "waiting for offloading to free disk space",
-        ReachedLimit::SourceTimeout => "identity source timed out",
-        ReachedLimit::SharedAddress => "several users of the identity source share the address",
-        ReachedLimit::IncompleteAlias => "the identity source does not return all users of the alias",
-        ReachedLimit::OtherOwner => "the account belongs to another user of the identity source",
-        ReachedLimit::Described(text) => text,
-    }
-}
-
-impl Wire<proto::StoreError> for StoreError {
-    fn to_wire(&self) -> proto::StoreError {
-        use proto::store_error::Kind;
-        let unit = proto::Unit {};
-        proto::StoreError {
-            kind: Some(match self {
-                StoreError::Rejected(rejection) => Kind::Rejected(rejection.to_wire()),
-                StoreError::Unauthorized => Kind::Unauthorized(unit),
-                StoreError::Unavailable(text) => Kind::Unavailable(text.to_string()),
-                StoreError::NotLeader { hint } => Kind::NotLeader(proto::NotLeader { hint: hint.clone() }),
-                StoreError::WrongGroup { epoch, group } => {
-                    Kind::WrongGroup(proto::SlotReleased { epoch: *epoch, to: group.map(|group| group.0) })
-                }
-                StoreError::Overloaded => Kind::Overloaded(unit),
-                StoreError::NoSpace => Kind::NoSpace(unit),
-                StoreError::OutcomeUnknown => Kind::OutcomeUnknown(unit),
-                StoreError::ContentUnavailable => Kind::ContentUnavailable(unit),
-                StoreError::OffloadUnavailable => Kind::OffloadUnavailable(unit),
-                StoreError::Limit(limit) => Kind::Limit(limit_text(limit).to_owned()),
-                StoreError::AmbiguousAddress(detail) => {
-                    Kind::Internal(format!("{AMBIGUOUS_ADDRESS}{detail}"))
-                }
-                StoreError::Internal(text) => Kind::Internal(text.clone()),
-            }),
-        }
-    }
-
-    fn from_wire(error: proto::StoreError) -> Result<Self, DecodeError> {
-        use proto::store_error::Kind;
-        Ok(match error.kind.ok_or(DecodeError::Unknown("error"))? {
-            Kind::Rejected(number) => Self::Rejected(Wire::from_wire(number)?),
-            Kind::Unauthorized(_) => Self::Unauthorized,
-            Kind::Unavailable(text) => {
-                let named = NAMED_OUTAGES.into_iter().find(|outage| outage.to_string() == text);
-                Self::Unavailable(named.unwrap_or_else(|| Outage::Described(cause(&text))))
-            }
-            Kind::NotLeader(answer) => Self::NotLeader { hint: answer.hint },
-            Kind::WrongGroup(answer) => {
-                Self::WrongGroup { epoch: answer.epoch, group: answer.to.map(GroupId) }
-            }
-            Kind::Overloaded(_) => Self::Overloaded,
-            Kind::NoSpace(_) => Self::NoSpace,
-            Kind::OutcomeUnknown(_) => Self::OutcomeUnknown,
-            Kind::ContentUnavailable(_) => Self::ContentUnavailable,
-            Kind::OffloadUnavailable(_) => Self::OffloadUnavailable,
-            Kind::Limit(text) => {
-                let named = NAMED_LIMITS.into_iter().find(|limit| limit_text(limit) == text);
-                Self::Limit(named.unwrap_or_else(|| ReachedLimit::Described(cause(&text))))
-            }
-            Kind::Internal(text) => match text.strip_prefix(AMBIGUOUS_ADDRESS) {
-                Some(detail) => Self::AmbiguousAddress(detail.to_owned()),
-                None => Self::Internal(text),
-            },
         })
     }
 }

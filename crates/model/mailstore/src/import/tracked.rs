@@ -228,8 +228,6 @@ impl<M> TrackedImport<M> {
 /// The state of an account or mailbox that an import or export needs.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ImportStatus {
-    /// Whether the cluster's feature level allows tracked imports.
-    pub is_tracking: bool,
     /// Whether removed messages go to undelete.
     pub has_undelete: bool,
     /// Maximum size of a message, in bytes.

@@ -109,7 +109,7 @@ port! {
         /// Replaces the vacation reply, unless it has changed since it was read.
         ///
         /// # Errors
-        /// [`StoreError::Limit`] if it is invalid, [`DecisionConflict`](crate::Rejection::DecisionConflict) if it has changed,
+        /// [`StoreError::Refused`] if it is invalid, [`DecisionConflict`](crate::Rejection::DecisionConflict) if it has changed,
         /// [`NoSmarthost`](crate::forwarding::ForwardingError::NoSmarthost) if no reply could leave, or if the storage is unavailable.
         async fn set_vacation(&self, caller: &Caller, request: RequestId, swap: &VacationSwap) -> Result<(), StoreError>;
 

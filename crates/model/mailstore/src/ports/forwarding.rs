@@ -37,7 +37,7 @@ port! {
         /// those that cannot become its forward.
         ///
         /// # Errors
-        /// [`StoreError::Limit`] if a target is pending or none can be a member, [`Rejection::Members`](crate::Rejection::Members), a
+        /// [`StoreError::Refused`] if a target is pending or none can be a member, [`Rejection::Members`](crate::Rejection::Members), a
         /// rejection of its domain, or as [`team_change`](Self::team_change).
         async fn team_convert(&self, team: &AccountSelector) -> Result<(), StoreError>;
 

@@ -43,7 +43,7 @@ port! {
         /// Sets the password, ends all sessions and disables the inventory, in one step. Returns what it disabled.
         ///
         /// # Errors
-        /// [`StoreError::Limit`] if the account needs a password and none is given, or as
+        /// [`StoreError::Refused`] if the account needs a password and none is given, or as
         /// [`account_set_secret`](super::Administration::account_set_secret).
         async fn account_secure(&self, account: &AccountSelector, secret: Option<SecretChange>) -> Result<Inventory, StoreError>;
 
@@ -56,14 +56,14 @@ port! {
         /// Returns a page of an account's history, as far as the caller may see it.
         ///
         /// # Errors
-        /// [`StoreError::Limit`] if the history is switched off, or as [`account_show`](super::Administration::account_show).
+        /// [`StoreError::Refused`] if the history is switched off, or as [`account_show`](super::Administration::account_show).
         async fn account_history(&self, account: &AccountSelector, query: &HistoryQuery) -> Result<History, StoreError>;
 
         /// Counts the selected messages in each account, and then removes them if they are no more than expected. Dropping the stream
         /// stops it, and repeating the call resumes it.
         ///
         /// # Errors
-        /// [`StoreError::Limit`], also from the stream, if the request is refused. Nothing has changed then.
+        /// [`StoreError::Refused`], also from the stream, if the request is refused. Nothing has changed then.
         async fn mail_remove(&self, scope: &AccountScope, removal: RemovalRequest)
             -> Result<BoxStream<Result<RemovalStep, StoreError>>, StoreError>;
 

@@ -164,7 +164,7 @@ port! {
         /// Removes some members of an account, and then adds some. Removing somebody who is no member changes nothing.
         ///
         /// # Errors
-        /// [`StoreError::Limit`] if an added address is not that of another account in the same domain,
+        /// [`StoreError::Refused`] if an added address is not that of another account in the same domain,
         /// [`Rejection::Members`](crate::Rejection::Members), or as [`account_show`](super::Administration::account_show).
         async fn member_change(&self, account: &AccountSelector, added: Vec<Address>, removed: Vec<Address>) -> Result<(), StoreError>;
     }
@@ -179,7 +179,7 @@ port! {
         /// Returns one page; `None` until the domain has the index or survey that it needs.
         ///
         /// # Errors
-        /// [`Rejection::Domain`](crate::Rejection::Domain), [`StoreError::Limit`] for an invalid cursor, or a storage error.
+        /// [`Rejection::Domain`](crate::Rejection::Domain), [`StoreError::Refused`] for an invalid cursor, or a storage error.
         async fn account_page(&self, name: &DomainName, query: &ListQuery) -> Result<Option<AccountList>, StoreError>;
 
         /// Returns a domain's totals and rankings; `None` until a large domain has been scanned.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{MailSelection, RemovalRequest, RemovalSender};
+use crate::error::Refusal;
 use crate::flags::NamedFlags;
 use crate::ids::{MailboxId, UidValidity};
 use crate::mailbox::{Mailbox, SpecialUse};
@@ -100,21 +101,18 @@ impl RemoveMail {
 }
 
 /// Checks the name of a removal.
-pub fn check_removal_id(id: &str) -> Result<(), &'static str> {
+pub fn check_removal_id(id: &str) -> Result<(), Refusal> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
     if (1..=ID_BYTES_MAX).contains(&id.len()) && id.bytes().all(is_allowed) {
         Ok(())
     } else {
-        Err("the ID of a removal must have 1 to 64 letters, digits and .-_")
+        Err(Refusal::RemovalId)
     }
 }
 
 impl RemovalRequest {
     /// Checks that the request is meaningful and narrow enough.
-    ///
-    /// # Errors
-    /// Why the request is refused.
-    pub fn check(&self, spans_accounts: bool) -> Result<(), &'static str> {
+    pub fn check(&self, spans_accounts: bool) -> Result<(), Refusal> {
         if self.expected.is_some() {
             check_removal_id(&self.id)?;
         }
@@ -126,31 +124,25 @@ impl RemovalRequest {
             SpecialUse::named(name).is_none() && (name.starts_with('\\') || MailboxName::parse(name).is_err())
         };
         if texts.any(|text| text.len() > TEXT_BYTES_MAX || !text.contains(is_telling)) {
-            Err("a Message-ID, sender or subject must have a letter or digit, and at most 998 bytes")
+            Err(Refusal::SelectionText)
         } else if selection.exact_senders.len() > SENDERS_MAX {
-            Err("a selection can name at most 500 exact senders")
+            Err(Refusal::SelectionSenders)
         } else if mailbox.is_some_and(is_unknown) {
-            Err("the mailbox is neither a valid name nor a special use such as \\Junk")
+            Err(Refusal::SelectionMailbox)
         } else if selection.since.zip(selection.before).is_some_and(|(since, before)| before <= since) {
-            Err("the end of the period is not after its start")
+            Err(Refusal::SelectionPeriod)
         } else if selection.is_duplicate && selection.since.is_some() {
-            Err("duplicates cannot be selected by a start time, since their originals may be older")
+            Err(Refusal::SelectionDuplicates)
         } else if !(selection.has_header() || mailbox.is_some() || selection.is_clutter()) {
-            Err(
-                "the selection is too wide: give a Message-ID, sender, subject or mailbox, or select duplicates or mail \
-                 that is marked as deleted",
-            )
+            Err(Refusal::SelectionTooWide)
         } else if selection.includes_subfolders
             && (spans_accounts || (mailbox.is_none() && !selection.is_in_trash))
         {
-            Err("subfolders can be included only for a mailbox of one account")
+            Err(Refusal::SelectionSubfolders)
         } else if spans_accounts && self.may_evict {
-            Err("older deleted mail can be evicted only in one account at a time")
+            Err(Refusal::SelectionEviction)
         } else if spans_accounts && !selection.is_narrow() {
-            Err(
-                "the selection is too wide for several accounts: give a start time with a Message-ID, sender or subject, \
-                 or an end time with \\Junk, \\Trash or mail that is marked as deleted, or select duplicates",
-            )
+            Err(Refusal::SelectionTooWideForAccounts)
         } else {
             Ok(())
         }
@@ -167,7 +159,7 @@ impl MailSelection {
             || !self.exact_senders.is_empty()
     }
 
-    /// Returns whether it has a condition that a node below feature level 16 would ignore, and so remove too much.
+    /// Returns whether the selection names exact senders, spares Drafts and Sent, or covers Trash.
     #[must_use]
     pub fn has_exact_conditions(&self) -> bool {
         !self.exact_senders.is_empty() || self.skips_drafts_and_sent || self.is_in_trash

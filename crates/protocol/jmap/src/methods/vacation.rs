@@ -58,7 +58,7 @@ impl Reply {
             start: time("fromDate", &self.from_date)?,
             end: time("toDate", &self.to_date)?,
         };
-        vacation.checked().map_err(|fault| SetError::new("invalidProperties", fault))
+        vacation.checked().map_err(|fault| SetError::new("invalidProperties", fault.to_string()))
     }
 }
 

@@ -13,7 +13,7 @@ use mailstore::last_use::RECORD_INTERVAL;
 use mailstore::login::{AppPassword, AppPasswordNumber, LoginChange};
 use mailstore::ports::{LoginFailure, LoginLimit, LoginRequest, SaslExchange, SaslOutcome, SecretChange};
 use mailstore::time::Timestamp;
-use mailstore::{AccountId, ReachedLimit, StoreError};
+use mailstore::{AccountId, SourceOutage, StoreError};
 use parking_lot::Mutex;
 use sasl::{
     AppVerifier, Authenticated, Exchange, Failure, Mechanism, PassClaims, PasswordLocation, Secret,
@@ -258,7 +258,7 @@ impl LoginExchange {
         let matches = provisioner.identities.check(&query, &check.password).await;
         let matches = matches.map_err(|error| {
             tracing::debug!(user = %check.name, %error, "failed to verify password against the identity source");
-            StoreError::Limit(ReachedLimit::SourceTimeout)
+            StoreError::SourceUnavailable(SourceOutage::Timeout)
         })?;
         self.has_bound = matches;
         // Already counted if it was also checked as an app password.

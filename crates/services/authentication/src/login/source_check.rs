@@ -4,7 +4,7 @@ use mailstore::account::Account;
 use mailstore::address::Address;
 use mailstore::login::{LoginRule, Protocols};
 use mailstore::ports::{LoginFailure, LoginRequest};
-use mailstore::{ReachedLimit, StoreError};
+use mailstore::{SourceOutage, StoreError};
 use sasl::{IdentityQuery, UserProfile};
 
 use super::admission::refusal;
@@ -24,8 +24,8 @@ pub(super) fn identity_query(request: &LoginRequest, name: &Address) -> Identity
 pub(super) fn is_temporary(error: &StoreError) -> bool {
     matches!(
         error,
-        StoreError::Limit(
-            ReachedLimit::SourceTimeout | ReachedLimit::SharedAddress | ReachedLimit::OtherOwner
+        StoreError::SourceUnavailable(
+            SourceOutage::Timeout | SourceOutage::SharedAddress | SourceOutage::OtherOwner
         )
     )
 }

@@ -2,11 +2,11 @@
 
 use account_store::tables;
 use backup::AccountState;
-use mailstore::StoreError;
 use mailstore::account::Credentials;
 use mailstore::command::{AccountCommand, Command};
 use mailstore::numbering::LOST_NUMBERS;
 use mailstore::support::SupportCommand;
+use mailstore::{Refusal, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
 
@@ -72,9 +72,7 @@ pub(super) fn repeat_securing<'a>(
         }
     }
     if tables::account(&state.rows)?.credentials_version == saved.credentials_version {
-        return Err(StoreError::limit(
-            "the account was secured later, and cannot be recreated as it was; restore it --to an existing account",
-        ));
+        return Err(Refusal::SecuredLater.into());
     }
     Ok(true)
 }

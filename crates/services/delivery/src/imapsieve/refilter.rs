@@ -52,7 +52,7 @@ impl ImapSieve {
             let began = Instant::now();
             let budget = self.filter_budget;
             if program.spent > budget {
-                return Err(StoreError::limit("filtering took too long"));
+                return Err(ReachedLimit::FilterTime.into());
             }
             for uid in program.uids.iter() {
                 let name = message_request_id(request, uid);

@@ -282,7 +282,7 @@ impl AccountWriter {
     ) -> Result<Vec<(Uid, ImportError)>, StoreError> {
         let concerns_message = |error: &StoreError| match error {
             StoreError::Rejected(rejection) => *rejection == Rejection::MessageTooLarge,
-            error => matches!(error, StoreError::Limit(_)),
+            error => matches!(error, StoreError::Refused(_) | StoreError::Limit(_)),
         };
         let mut refused = Vec::new();
         match self.store(batch).await {

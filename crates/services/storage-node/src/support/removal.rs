@@ -12,7 +12,7 @@ use mailstore::support::{
     Attribution, InheritedFlags, MailSelection, RemovalRequest, RemovalStep, RemoveMail,
 };
 use mailstore::undelete::{SelfServicePolicy, UndeleteCommand};
-use mailstore::{AccountId, Rejection, Reply, StoreError, UidSet};
+use mailstore::{AccountId, Refusal, Rejection, Reply, StoreError, UidSet};
 use mailstore_engine::read;
 use search::{Selected, SelectedMail};
 
@@ -38,11 +38,8 @@ impl<'a> Remover<'a> {
         request: &'a RemovalRequest,
         by: &'a Attribution,
     ) -> Result<Self, StoreError> {
-        request.check(false).map_err(StoreError::limit)?;
-        let is_off = StoreError::limit(
-            "undelete is switched off (`undelete.retention`), so a removal could not be undone",
-        );
-        let self_service = node.store.undelete_policy().ok_or(is_off)?;
+        request.check(false)?;
+        let self_service = node.store.undelete_policy().ok_or(Refusal::UndeleteOff)?;
         Ok(Self {
             node,
             account,

@@ -205,7 +205,7 @@ async fn encrypted_body_is_rejected_as_message() {
     let mut other = session(&world, OTHER).await;
     let uploaded = append_uploaded(&mut other, &stored).await;
     for refused in [uploaded, append_inline(&mut other, &stored).await] {
-        assert!(matches!(refused, Err(StoreError::Limit(_))), "{refused:?}");
+        assert!(matches!(refused, Err(StoreError::Refused(_))), "{refused:?}");
     }
 }
 

@@ -119,7 +119,7 @@ async fn only_other_accounts_of_the_domain_can_be_members() {
         router.team_add(address(SALES), targets(&[ANNA])).await.expect("a team");
         for refused in [SUPPORT, SALES, OUTSIDE, "eve@other.example", "nobody@example.org"] {
             let added = router.member_change(&by_address(SUPPORT), addresses(&[refused]), Vec::new()).await;
-            assert!(matches!(added, Err(StoreError::Limit(_))), "{refused}: {added:?}");
+            assert!(matches!(added, Err(StoreError::Refused(_))), "{refused}: {added:?}");
         }
         let policy =
             |settings: &mut mailstore::domain::DomainSettings| settings.sharing = Some(SharingPolicy::Off);
@@ -213,7 +213,7 @@ async fn refused_conversion_leaves_the_team_address() {
     let refusals = async {
         for team in [INFO, SALES] {
             let refused = router.team_convert(&by_address(team)).await;
-            assert!(matches!(refused, Err(StoreError::Limit(_))), "{team}: {refused:?}");
+            assert!(matches!(refused, Err(StoreError::Refused(_))), "{team}: {refused:?}");
         }
         let change = TargetChange { removed: targets(&[pending]), ..TargetChange::default() };
         router.team_change(&info, change).await?;

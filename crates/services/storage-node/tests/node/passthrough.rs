@@ -7,7 +7,6 @@ use accounts::AccountRouter;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use mailstore::StoreError;
 use mailstore::backend::{BackendChange, BackendLoginResult, BackendServer, DefaultBackends};
 use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::login::{LoginRule, LoginRules, Protocols};
@@ -15,6 +14,7 @@ use mailstore::ports::{
     Administration, Authentication, BackendDelivery, BackendMail, DeliveryOutcome, Login, LoginFailure,
     LoginRequest, Mail, RecipientRefusal, SaslExchange, SaslOutcome, SessionNotice,
 };
+use mailstore::{ReachedLimit, StoreError};
 use parking_lot::Mutex;
 use router::SpoolOptions;
 use simulation::{log_in, login_request};
@@ -218,7 +218,8 @@ async fn full_spool_share_of_a_backend_defers_only_its_recipients() {
     for name in [UNKNOWN_USER, DEMO] {
         recipients.push(resolve(&router, name).await.expect("a recipient"));
     }
-    let full = StoreError::limit("limits.spool_bytes_per_account_max");
+    let full =
+        StoreError::Limit(ReachedLimit::Spool { setting: "limits.spool_bytes_per_account_max".into() });
     assert_eq!(
         deliver(&router, &recipients, &content, &envelope(&world, 1)).await,
         [DeliveryOutcome::Deferred(full), DeliveryOutcome::Done]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet, VecDeque};
 
 use blobstore::Summary;
 use mail_message::SummaryRef;
-use mailstore::{BlobId, GroupId, StoreError};
+use mailstore::{BlobId, GroupId, ReachedLimit, StoreError};
 use parking_lot::Mutex;
 
 use super::format::{self, Entry};
@@ -147,7 +147,7 @@ impl StoredContent {
         let bytes = format::encode(entries, store.summary_bytes_max());
         let page = Summary {
             version: PAGE_VERSION,
-            bytes: bytes.ok_or(StoreError::limit("a page exceeds the size of a record"))?,
+            bytes: bytes.ok_or(StoreError::Limit(ReachedLimit::PageBytes))?,
         };
         let written = store.replace_unsynced(page_group(group), anchor, &page, self.now());
         written.map_err(|error| self.change_error(&error))

@@ -24,9 +24,8 @@ messages! {
 /// Importers of 0.6.0 read `tracking`.
 impl Wire<proto::ImportStatusResponse> for ImportStatus {
     fn to_wire(&self) -> proto::ImportStatusResponse {
-        let Self {
-            has_undelete, message_bytes_max, is_in_use, origins, untracked, rights, annotations, ..
-        } = self;
+        let Self { has_undelete, message_bytes_max, is_in_use, origins, untracked, rights, annotations } =
+            self;
         let tracking = &true;
         encode!(ImportStatusResponse {
             tracking, has_undelete => undelete, message_bytes_max, is_in_use => in_use, origins, untracked, rights, annotations,
@@ -42,7 +41,6 @@ impl Wire<proto::ImportStatusResponse> for ImportStatus {
             untracked: Wire::from_wire(wire.untracked)?,
             rights: Wire::from_wire(wire.rights)?,
             annotations: Wire::from_wire(wire.annotations)?,
-            ..Self::default()
         })
     }
 }

@@ -121,7 +121,6 @@ fn status(mailbox: MailboxId) -> ImportStatus {
             denied: Rights::NONE,
         }],
         annotations: EntryName::parse("/private/comment").into_iter().collect(),
-        ..ImportStatus::default()
     }
 }
 

@@ -520,7 +520,8 @@ pub fn store_error() -> impl Strategy<Value = StoreError> {
         (any::<u64>(), option::of(group()))
             .prop_map(|(epoch, group)| StoreError::WrongGroup { epoch, group }),
         "[ -~é]{0,40}".prop_map(|cause| StoreError::Unavailable(cause.into())),
-        "[ -~é]{0,40}".prop_map(|limit| StoreError::Limit(crate::ReachedLimit::Described(limit.into()))),
+        "[ -~é]{0,40}"
+            .prop_map(|limit| StoreError::Limit(crate::ReachedLimit::Unknown { text: limit.into() })),
         Just(StoreError::Overloaded),
         Just(StoreError::NoSpace),
         Just(StoreError::OutcomeUnknown),

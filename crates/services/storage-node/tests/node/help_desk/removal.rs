@@ -76,7 +76,7 @@ async fn counts_removes_and_undoes() {
         (MailSelection { subject: Some(" ".to_owned()), ..phishing() }, 4),
     ] {
         let refused = remove(&site.router, selection, Some(expected)).await;
-        assert!(matches!(refused, Err(StoreError::Limit(_))), "{refused:?}");
+        assert!(matches!(refused, Err(StoreError::Refused(_))), "{refused:?}");
     }
     assert_eq!(stored(&site).await, [2, 2]);
 
