@@ -226,11 +226,6 @@ impl Settings {
         let (_, value) = self.otel_variables.iter().find(|(known, _)| known == name)?;
         Some(value.trim()).filter(|value| !value.is_empty())
     }
-
-    /// Returns `key`.
-    pub fn written_key<'a>(&'a self, key: &'a str) -> &'a str {
-        key
-    }
 }
 
 impl Default for Settings {

@@ -23,11 +23,6 @@ impl Effective {
             _ => self.value.clone(),
         }
     }
-
-    /// Returns the key.
-    pub fn released_key(&self) -> String {
-        self.key.to_owned()
-    }
 }
 
 /// Reduces a URL, valid or not, to its scheme, host and port.
