@@ -294,7 +294,7 @@ impl Domain {
 
     /// Returns whether the domain has accounts or team addresses.
     #[must_use]
-    pub fn has_members(&self) -> bool {
+    pub fn has_accounts_or_teams(&self) -> bool {
         self.accounts > 0 || self.teams > 0
     }
 
@@ -353,7 +353,7 @@ impl DomainPolicy {
 
 /// An account in the index of its domain.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Member {
+pub struct DomainIndexEntry {
     /// The account.
     pub account: AccountId,
     /// The account's storage quota in bytes, or its usage if that is larger; `None` for unlimited.
@@ -364,7 +364,7 @@ pub struct Member {
     pub name: Option<String>,
 }
 
-impl Member {
+impl DomainIndexEntry {
     /// Returns the entry of an account or team address with this address and quota.
     #[must_use]
     pub fn new(account: AccountId, address: &Address, storage_bytes: Option<u64>, is_team: bool) -> Self {
@@ -398,7 +398,7 @@ pub enum DomainCommand {
     /// Deletes a domain that has no accounts.
     Remove,
     /// Changes the index, and creates the domain with its first account.
-    ChangeMembers(MemberChange),
+    ChangeIndex(DomainIndexChange),
     /// Records that every account has this version of the policy, or a later one.
     MarkPolicyApplied(u64),
     /// Changes the index of aliases and removed accounts.
@@ -409,20 +409,20 @@ pub enum DomainCommand {
 
 /// A change to the index of a domain.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct MemberChange {
+pub struct DomainIndexChange {
     /// The domain.
     pub name: DomainName,
     /// The accounts to add or update.
-    pub admitted: Vec<Member>,
+    pub admitted: Vec<DomainIndexEntry>,
     /// The accounts to drop.
     pub released: Vec<AccountId>,
     /// The condition of the change.
-    pub check: MemberCheck,
+    pub check: DomainIndexCheck,
 }
 
-/// The condition of a [`MemberChange`].
+/// The condition of a [`DomainIndexChange`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum MemberCheck {
+pub enum DomainIndexCheck {
     /// The domain's settings must allow it.
     Limits,
     /// As [`Limits`](Self::Limits), and a team address that becomes an account counts as a new one.

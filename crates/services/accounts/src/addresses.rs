@@ -15,7 +15,7 @@ use mailstore::address::{Address, AddressRecord, AddressState};
 use mailstore::backend::{BackendChange, BackendServer};
 use mailstore::border::AccountMarks;
 use mailstore::command::{AccountCommand, AddressCommand, Command, Subject};
-use mailstore::domain::{DomainPolicy, Member, MemberCheck};
+use mailstore::domain::{DomainIndexCheck, DomainIndexEntry, DomainPolicy};
 use mailstore::forwarding::ForwardingCommand;
 use mailstore::ids::ModSeq;
 use mailstore::links::Link;
@@ -238,15 +238,15 @@ impl AccountRouter {
         let limits = new.limits;
         let check = match first.first() {
             // Lost mail comes back whatever the domain allows today.
-            Some(AccountCommand::SetRestoration(_)) => MemberCheck::Nothing,
+            Some(AccountCommand::SetRestoration(_)) => DomainIndexCheck::Nothing,
             // The alias exists already, and its mail must not be refused.
             Some(AccountCommand::Forwarding(ForwardingCommand::MakeTeam {
                 is_from_source: true, ..
-            })) => MemberCheck::Nothing,
-            _ => MemberCheck::Limits,
+            })) => DomainIndexCheck::Nothing,
+            _ => DomainIndexCheck::Limits,
         };
         let team = first.pop_if(|first| matches!(first, AccountCommand::Forwarding(_)));
-        let member = Member::new(account, &address, limits.storage_bytes, team.is_some());
+        let member = DomainIndexEntry::new(account, &address, limits.storage_bytes, team.is_some());
         let admitted = self.admit(&address, member, check).await;
         if let (Err(StoreError::Rejected(_)), AccountCreation::New(_)) = (&admitted, &prepare_creation) {
             self.release_address(&address, account).await?;

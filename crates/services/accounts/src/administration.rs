@@ -11,7 +11,7 @@ use mailstore::address::{Address, AddressState};
 use mailstore::backend::BackendChange;
 use mailstore::border::{AccountMarks, Agent, BorderCommand, BorderError};
 use mailstore::command::{AccountCommand, Command, MailboxCommand, Subject};
-use mailstore::domain::{Member, MemberCheck};
+use mailstore::domain::{DomainIndexCheck, DomainIndexEntry};
 use mailstore::ids::{MailboxId, SessionId};
 use mailstore::links::Link;
 use mailstore::login::{AppPasswordName, LoginChange, ProtocolSwitch, Protocols, RulesChange};
@@ -159,7 +159,7 @@ impl Administration for AccountRouter {
         let Some(info) = self.existing_account(account).await? else {
             return Ok(purge_after);
         };
-        self.settle_member(account, &info.account.address).await?;
+        self.settle_index_entry(account, &info.account.address).await?;
         if retention.is_zero() {
             self.purge(&info).await?;
         }
@@ -185,14 +185,14 @@ impl Administration for AccountRouter {
             self.take_address(address, account, AddressState::Reserved).await?;
         }
         let address = &info.account.address;
-        let member = Member::with_limits(&info.account, info.account.limits);
-        self.admit(address, member, MemberCheck::Limits).await?;
+        let member = DomainIndexEntry::with_limits(&info.account, info.account.limits);
+        self.admit(address, member, DomainIndexCheck::Limits).await?;
         self.adopt_policy(address, account, info.domain_policy).await?;
         self.propose_as_agent(account, AccountCommand::Restore).await?;
         for (address, state) in addresses_of(&info) {
             self.take_address(address, account, state).await?;
         }
-        self.settle_member(account, address).await
+        self.settle_index_entry(account, address).await
     }
 
     async fn account_purge(&self, account: &AccountSelector) -> Result<(), StoreError> {

@@ -13,7 +13,9 @@ use mailstore::account::{Account, QuotaLimits};
 use mailstore::account_lists::{SMALL_DOMAIN_ACCOUNTS_MAX, Surveyor};
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command, Subject};
-use mailstore::domain::{Domain, DomainCommand, DomainName, DomainPolicy, Member, MemberChange, MemberCheck};
+use mailstore::domain::{
+    Domain, DomainCommand, DomainIndexChange, DomainIndexCheck, DomainIndexEntry, DomainName, DomainPolicy,
+};
 use mailstore::links::Link;
 use mailstore::ports::BoxStream;
 use mailstore::query::AccountInfo;
@@ -73,20 +75,20 @@ impl AccountRouter {
     }
 
     /// Changes the index of a domain.
-    async fn change_members(&self, change: MemberChange) -> Result<(), StoreError> {
+    async fn change_index(&self, change: DomainIndexChange) -> Result<(), StoreError> {
         let name = change.name.clone();
-        self.propose_domain(&name, DomainCommand::ChangeMembers(change)).await
+        self.propose_domain(&name, DomainCommand::ChangeIndex(change)).await
     }
 
     /// Adds an account to the domain of an address, or updates it there.
     pub(crate) async fn admit(
         &self,
         address: &Address,
-        member: Member,
-        check: MemberCheck,
+        member: DomainIndexEntry,
+        check: DomainIndexCheck,
     ) -> Result<(), StoreError> {
         match DomainName::of(address) {
-            Some(name) => self.change_members(admission(name, vec![member], check)).await,
+            Some(name) => self.change_index(admission(name, vec![member], check)).await,
             None => Ok(()),
         }
     }
@@ -96,7 +98,7 @@ impl AccountRouter {
         let Some(name) = DomainName::of(address) else {
             return Ok(());
         };
-        self.change_members(release(name, account, MemberCheck::Nothing)).await
+        self.change_index(release(name, account, DomainIndexCheck::Nothing)).await
     }
 
     /// Records the quota that an account is about to get in its domain.
@@ -107,31 +109,33 @@ impl AccountRouter {
         &self,
         account: &Account,
         limits: QuotaLimits,
-        check: MemberCheck,
+        check: DomainIndexCheck,
     ) -> Result<(), StoreError> {
-        match Member::of(account) {
-            Some(_) => self.admit(&account.address, Member::with_limits(account, limits), check).await,
+        match DomainIndexEntry::of(account) {
+            Some(_) => {
+                self.admit(&account.address, DomainIndexEntry::with_limits(account, limits), check).await
+            }
             None => Ok(()),
         }
     }
 
     /// Gives an account the entry that its committed state calls for, after a change that may have overlapped with others. The
     /// domain of `former` may list it. The account is read again after each write, so the last writer leaves the right entry.
-    pub async fn settle_member(&self, account: AccountId, former: &Address) -> Result<(), StoreError> {
+    pub async fn settle_index_entry(&self, account: AccountId, former: &Address) -> Result<(), StoreError> {
         let mut listed_in = DomainName::of(former);
         let mut written = None;
         for _ in 0..SETTLING_ROUNDS_MAX {
             let info = self.existing_account(account).await?;
-            let entry = info.and_then(|info| Member::of(&info.account));
+            let entry = info.and_then(|info| DomainIndexEntry::of(&info.account));
             if written.as_ref() == Some(&entry) {
                 break;
             }
             let domain = entry.as_ref().map(|(name, _)| name.clone());
             if let Some(left) = listed_in.filter(|name| Some(name) != domain.as_ref()) {
-                self.change_members(release(left, account, MemberCheck::Nothing)).await?;
+                self.change_index(release(left, account, DomainIndexCheck::Nothing)).await?;
             }
             if let Some((name, member)) = entry.clone() {
-                self.change_members(admission(name, vec![member], MemberCheck::Nothing)).await?;
+                self.change_index(admission(name, vec![member], DomainIndexCheck::Nothing)).await?;
             }
             listed_in = domain;
             written = Some(entry);
@@ -167,17 +171,17 @@ impl AccountRouter {
         name: &DomainName,
         first: AccountId,
         limit: u32,
-    ) -> Result<Vec<Member>, StoreError> {
+    ) -> Result<Vec<DomainIndexEntry>, StoreError> {
         self.at_leader(name.id().slot(), |node| async move { node.domain_members(name, first, limit).await })
             .await
     }
 
     /// Reads the index of a domain page by page.
-    pub(crate) fn member_pages(
+    pub(crate) fn index_pages(
         &self,
         name: &DomainName,
         after: Option<AccountId>,
-    ) -> BoxStream<Result<Vec<Member>, StoreError>> {
+    ) -> BoxStream<Result<Vec<DomainIndexEntry>, StoreError>> {
         let first = after.map_or(Some(AccountId([0; 16])), successor);
         let pages = try_unfold((self.clone(), name.clone(), first), |(router, name, first)| async move {
             let Some(first) = first else {
@@ -198,7 +202,7 @@ impl AccountRouter {
         if !domain.is_policy_pending {
             return stream::empty().boxed();
         }
-        let pages = self.member_pages(&domain.name, None);
+        let pages = self.index_pages(&domain.name, None);
         let version = domain.policy_version;
         let steps = try_unfold(
             (self.clone(), domain.name.clone(), pages),
@@ -219,8 +223,8 @@ impl AccountRouter {
         steps.boxed()
     }
 
-    fn unless_in_progress(&self) -> MemberCheck {
-        MemberCheck::UnchangedSince(self.now().before(OPERATION_TIME_MAX))
+    fn unless_in_progress(&self) -> DomainIndexCheck {
+        DomainIndexCheck::UnchangedSince(self.now().before(OPERATION_TIME_MAX))
     }
 
     /// Adds every account to the index of its domain, and returns their number.
@@ -229,14 +233,13 @@ impl AccountRouter {
         let mut count = 0;
         let mut batches = self.accounts_and_teams().try_chunks(BATCH_ACCOUNTS);
         while let Some(batch) = batches.try_next().await.map_err(|failed| failed.1)? {
-            let mut domains = BTreeMap::<DomainName, Vec<Member>>::new();
-            for (name, member) in batch.iter().filter_map(|info| Member::of(&info.account)) {
+            let mut domains = BTreeMap::<DomainName, Vec<DomainIndexEntry>>::new();
+            for (name, member) in batch.iter().filter_map(|info| DomainIndexEntry::of(&info.account)) {
                 domains.entry(name).or_default().push(member);
                 count += 1;
             }
-            let changes = domains
-                .into_iter()
-                .map(|(name, members)| self.change_members(admission(name, members, check)));
+            let changes =
+                domains.into_iter().map(|(name, members)| self.change_index(admission(name, members, check)));
             let changes: Vec<_> = changes.collect();
             stream::iter(changes).buffer_unordered(CONCURRENT_CALLS_MAX).try_collect::<()>().await?;
         }
@@ -244,15 +247,15 @@ impl AccountRouter {
     }
 
     /// Adds an account to the index of its domain if it is missing there, as after a recovery that lost changes.
-    pub async fn reconcile_member(&self, account: &Account) -> Result<(), StoreError> {
-        let Some((name, member)) = Member::of(account) else {
+    pub async fn reconcile_index_entry(&self, account: &Account) -> Result<(), StoreError> {
+        let Some((name, member)) = DomainIndexEntry::of(account) else {
             return Ok(());
         };
         let listed = self.members(&name, account.id, 1).await?;
         if listed.iter().any(|listed| listed.account == account.id) {
             return Ok(());
         }
-        self.change_members(admission(name, vec![member], self.unless_in_progress())).await?;
+        self.change_index(admission(name, vec![member], self.unless_in_progress())).await?;
         self.adopt_policy(&account.address, account.id, DomainPolicy::default()).await
     }
 
@@ -260,7 +263,7 @@ impl AccountRouter {
     ///
     /// # Errors
     /// The first error, after all accounts have been checked whose domains are available.
-    pub async fn reconcile_members(
+    pub async fn reconcile_index(
         &self,
         accounts: BoxStream<Result<AccountInfo, StoreError>>,
         has_links: bool,
@@ -272,7 +275,7 @@ impl AccountRouter {
             for info in &page {
                 let domain = DomainName::of(&info.account.address);
                 let slot = domain.map_or(info.account.id.slot(), |name| name.id().slot());
-                checks.push((self.group_at(slot), self.reconcile_member(&info.account).boxed()));
+                checks.push((self.group_at(slot), self.reconcile_index_entry(&info.account).boxed()));
                 if has_links {
                     for (name, link) in Link::all_of(info) {
                         let group = self.group_at(name.id().slot());
@@ -317,7 +320,7 @@ impl AccountRouter {
         let name = &domain.name;
         let mut surveyor = Surveyor::new(self.now());
         let mut is_whole = true;
-        let mut pages = self.member_pages(name, None);
+        let mut pages = self.index_pages(name, None);
         while let Some(page) = pages.try_next().await? {
             let mut change = admission(name.clone(), Vec::new(), self.unless_in_progress());
             let mut found = vec![None; page.len()];
@@ -345,7 +348,7 @@ impl AccountRouter {
             }
             if !change.admitted.is_empty() || !change.released.is_empty() {
                 tracing::debug!(domain = %name, updated = change.admitted.len(), dropped = change.released.len(), "correcting a domain's index");
-                self.change_members(change).await?;
+                self.change_index(change).await?;
             }
         }
         if is_whole && domain.accounts > SMALL_DOMAIN_ACCOUNTS_MAX {
@@ -360,7 +363,7 @@ impl AccountRouter {
         &self,
         domain: &Domain,
         account: AccountId,
-    ) -> Result<Option<(AccountInfo, Member)>, StoreError> {
+    ) -> Result<Option<(AccountInfo, DomainIndexEntry)>, StoreError> {
         let found = self.account_in(&domain.name, account).await?;
         if let Some((info, _)) = &found
             && !domain.policy().has_same_effect(info.domain_policy)
@@ -375,23 +378,27 @@ impl AccountRouter {
         &self,
         name: &DomainName,
         account: AccountId,
-    ) -> Result<Option<(AccountInfo, Member)>, StoreError> {
+    ) -> Result<Option<(AccountInfo, DomainIndexEntry)>, StoreError> {
         Ok(self.existing_account(account).await?.and_then(|info| {
-            let (own, member) = Member::of(&info.account)?;
+            let (own, member) = DomainIndexEntry::of(&info.account)?;
             (own == *name).then_some((info, member))
         }))
     }
 }
 
-fn admission(name: DomainName, admitted: Vec<Member>, check: MemberCheck) -> MemberChange {
+fn admission(
+    name: DomainName,
+    admitted: Vec<DomainIndexEntry>,
+    check: DomainIndexCheck,
+) -> DomainIndexChange {
     let released = Vec::new();
-    MemberChange { name, admitted, released, check }
+    DomainIndexChange { name, admitted, released, check }
 }
 
-fn release(name: DomainName, account: AccountId, check: MemberCheck) -> MemberChange {
+fn release(name: DomainName, account: AccountId, check: DomainIndexCheck) -> DomainIndexChange {
     let admitted = Vec::new();
     let released = vec![account];
-    MemberChange { name, admitted, released, check }
+    DomainIndexChange { name, admitted, released, check }
 }
 
 fn successor(account: AccountId) -> Option<AccountId> {

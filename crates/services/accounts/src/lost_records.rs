@@ -28,7 +28,7 @@ impl AccountRouter {
             }
         }
         if lost.is_empty() {
-            self.reconcile_member(&info.account).await?;
+            self.reconcile_index_entry(&info.account).await?;
             self.reconcile_links_of(info).await?;
         }
         Ok(taken)

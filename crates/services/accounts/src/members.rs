@@ -5,7 +5,7 @@ use mailstore::account::Account;
 use mailstore::address::Address;
 use mailstore::border::{AccountMarks, BorderError};
 use mailstore::command::AccountCommand;
-use mailstore::domain::{DomainName, Member, MemberCheck};
+use mailstore::domain::{DomainIndexCheck, DomainIndexEntry, DomainName};
 use mailstore::forwarding::ForwardingError;
 use mailstore::limits::MEMBERS_MAX;
 use mailstore::members::{Conversion, MemberEntry, MemberState, Members, MembersCommand, MembersError};
@@ -129,12 +129,12 @@ impl AccountRouter {
         }
         let conversion = self.plan_conversion(team).await?;
         let storage_bytes = conversion.limits.covering(&account.usage).storage_bytes;
-        let entry = Member::new(account.id, &account.address, storage_bytes, false);
-        self.admit(&account.address, entry, MemberCheck::Conversion).await?;
+        let entry = DomainIndexEntry::new(account.id, &account.address, storage_bytes, false);
+        self.admit(&account.address, entry, DomainIndexCheck::Conversion).await?;
         let convert = AccountCommand::Members(MembersCommand::Convert(Box::new(conversion)));
         let converted = self.propose_account(account.id, convert).await;
         // After a refusal, the domain counts it as a team address again.
-        self.settle_member(account.id, &account.address).await?;
+        self.settle_index_entry(account.id, &account.address).await?;
         match converted {
             Err(StoreError::Rejected(Rejection::DecisionConflict)) => {
                 Err(StoreError::unavailable("the targets have changed meanwhile; try again"))

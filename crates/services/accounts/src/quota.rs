@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use mailstore::account::{Account, QuotaChange, QuotaLimits};
 use mailstore::border::BorderError;
 use mailstore::command::AccountCommand;
-use mailstore::domain::{Domain, DomainError, Member, MemberCheck};
+use mailstore::domain::{Domain, DomainError, DomainIndexCheck, DomainIndexEntry};
 use mailstore::forwarding::ForwardingError;
 use mailstore::ports::AccountSelector;
 use mailstore::query::AccountInfo;
@@ -85,10 +85,11 @@ impl AccountRouter {
         set: AccountCommand,
         undo: AccountCommand,
     ) -> Result<(), StoreError> {
-        let counted = |limits| Member::with_limits(account, limits).storage_bytes.unwrap_or(u64::MAX);
-        let grows = Member::of(account).is_some() && counted(limits) > counted(account.limits);
+        let counted =
+            |limits| DomainIndexEntry::with_limits(account, limits).storage_bytes.unwrap_or(u64::MAX);
+        let grows = DomainIndexEntry::of(account).is_some() && counted(limits) > counted(account.limits);
         if grows {
-            self.assign_quota(account, limits, MemberCheck::Limits).await?;
+            self.assign_quota(account, limits, DomainIndexCheck::Limits).await?;
         }
         self.commit_and_settle(account, set).await?;
         if !grows || !self.domain_of(&account.address).await?.as_ref().is_some_and(is_overassigned) {
@@ -102,7 +103,7 @@ impl AccountRouter {
     async fn commit_and_settle(&self, account: &Account, command: AccountCommand) -> Result<(), StoreError> {
         let committed = self.propose_account(account.id, command).await.map(drop);
         if committed.is_ok() || committed == Err(CONFLICT) {
-            self.settle_member(account.id, &account.address).await?;
+            self.settle_index_entry(account.id, &account.address).await?;
         }
         committed
     }

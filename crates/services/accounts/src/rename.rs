@@ -7,7 +7,7 @@ use mailstore::account::AccountState;
 use mailstore::address::{Address, AddressRecord, AddressState};
 use mailstore::border::BorderCommand;
 use mailstore::command::AccountCommand;
-use mailstore::domain::{DomainName, DomainPolicy, Member, MemberCheck};
+use mailstore::domain::{DomainIndexCheck, DomainIndexEntry, DomainName, DomainPolicy};
 use mailstore::links::Link;
 use mailstore::ports::AccountSelector;
 use mailstore::query::AccountInfo;
@@ -43,7 +43,7 @@ impl AccountRouter {
             Box::pin(self.settle(account, former)).await?;
         }
         // It was admitted with the quota that it had before, or is still listed under its old address.
-        Box::pin(self.settle_member(account, &address)).await
+        Box::pin(self.settle_index_entry(account, &address)).await
     }
 
     async fn change_address_recorded(&self, before: &AccountInfo, to: &Address) -> Result<(), StoreError> {
@@ -66,9 +66,9 @@ impl AccountRouter {
         let moves = DomainName::of(&before.account.address) != DomainName::of(to)
             && !matches!(before.account.state, AccountState::Removed { .. });
         if moves {
-            let quota = Member::with_limits(&before.account, before.account.limits).storage_bytes;
-            let member = Member::new(account, to, quota, before.account.is_team());
-            self.admit(to, member, MemberCheck::Limits).await?;
+            let quota = DomainIndexEntry::with_limits(&before.account, before.account.limits).storage_bytes;
+            let member = DomainIndexEntry::new(account, to, quota, before.account.is_team());
+            self.admit(to, member, DomainIndexCheck::Limits).await?;
         } else if matches!(before.account.state, AccountState::Removed { .. }) {
             self.link(to, Link::Removed(account)).await?;
         }
@@ -102,7 +102,7 @@ impl AccountRouter {
         self.reconcile_address(address, account).await?;
         match self.existing_account(account).await? {
             Some(now) if now.account.address != info.account.address => {
-                self.reconcile_member(&now.account).await
+                self.reconcile_index_entry(&now.account).await
             }
             Some(_) | None => Ok(()),
         }

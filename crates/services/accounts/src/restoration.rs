@@ -3,7 +3,7 @@
 use mailstore::account::{Account, NewAccount, Restoration};
 use mailstore::address::{Address, AddressState};
 use mailstore::command::{AccountCommand, Command, Subject};
-use mailstore::domain::MemberCheck;
+use mailstore::domain::DomainIndexCheck;
 use mailstore::forwarding::ForwardingCommand;
 use mailstore::links::Link;
 use mailstore::login::LoginRules;
@@ -69,7 +69,7 @@ impl AccountRouter {
         if let Command::Account(AccountCommand::SetLimits(limits)) = command
             && let Some(info) = self.existing_account(account).await?
         {
-            self.assign_quota(&info.account, limits, MemberCheck::Nothing).await?;
+            self.assign_quota(&info.account, limits, DomainIndexCheck::Nothing).await?;
         }
         let is_team = matches!(
             command,
@@ -78,7 +78,7 @@ impl AccountRouter {
         self.propose(Subject::Account(account), command).await?;
         if is_team && let Some(info) = self.existing_account(account).await? {
             // It was admitted as an account.
-            self.assign_quota(&info.account, info.account.limits, MemberCheck::Nothing).await?;
+            self.assign_quota(&info.account, info.account.limits, DomainIndexCheck::Nothing).await?;
         }
         Ok(())
     }

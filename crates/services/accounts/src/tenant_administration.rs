@@ -211,7 +211,7 @@ impl AccountRouter {
     ) -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError> {
         self.domain_show(name).await?;
         let members = self
-            .member_pages(name, page.after)
+            .index_pages(name, page.after)
             .map_ok(move |page| {
                 stream::iter(page.into_iter().filter(move |member| member.is_team == lists_teams)).map(Ok)
             })
@@ -273,7 +273,7 @@ impl AccountRouter {
         }
         // Drops the entries that interrupted operations have left. Those that stay belong to one in progress.
         self.reconcile_domain(domain).await?;
-        if self.domain_show(name).await?.has_members() {
+        if self.domain_show(name).await?.has_accounts_or_teams() {
             Err(StoreError::unavailable(
                 "an account of the domain has just changed; try again in five minutes",
             ))

@@ -10,7 +10,7 @@ use mailstore::account_lists::{AddressPage, NamedAccount, Survey};
 use mailstore::address::Address;
 use mailstore::border::SourceValues;
 use mailstore::command::Subject;
-use mailstore::domain::{Domain, DomainLookup, DomainName, Member};
+use mailstore::domain::{Domain, DomainIndexEntry, DomainLookup, DomainName};
 use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::members::MemberEntry;
 use mailstore::ports::{AclEntry, NodeAdmin, NodeTenants};
@@ -53,7 +53,7 @@ impl NodeTenants for Node {
         name: &DomainName,
         first: AccountId,
         limit: u32,
-    ) -> Result<Vec<Member>, StoreError> {
+    ) -> Result<Vec<DomainIndexEntry>, StoreError> {
         let subject = Subject::Domain(name.id());
         let limit = limit.min(MEMBERS_MAX) as usize;
         self.store.read_subject(subject, move |rows| Ok(read::domain_members(rows, first, limit)?)).await
@@ -142,7 +142,7 @@ impl Node {
                 continue;
             }
             let has_links = self.has_domain_links();
-            let members = async { router.reconcile_members(self.accounts(group).await?, has_links).await };
+            let members = async { router.reconcile_index(self.accounts(group).await?, has_links).await };
             let domains = async { router.reconcile_domains(self.domains(group).await?, has_links).await };
             outcome = outcome.and(members.await).and(domains.await);
         }

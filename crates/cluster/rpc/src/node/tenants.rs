@@ -3,7 +3,7 @@
 use mailstore::account_lists::{AddressPage, NamedAccount, Survey};
 use mailstore::address::Address;
 use mailstore::border::SourceValues;
-use mailstore::domain::{Domain, DomainLookup, DomainName, Member};
+use mailstore::domain::{Domain, DomainIndexEntry, DomainLookup, DomainName};
 use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::members::MemberEntry;
 use mailstore::ports::{AclEntry, NodeTenants};
@@ -23,7 +23,7 @@ calls! {
         = node_admin::DOMAIN(DomainRequest { name }) for Lookup via requests;
     fn domains(group: GroupId) -> Vec<Domain> as Collected
         = node_admin::DOMAINS(AccountsRequest { group }) for AuditedAdmin via slow;
-    fn domain_members(name: &DomainName, first: AccountId, limit: u32) -> Vec<Member>
+    fn domain_members(name: &DomainName, first: AccountId, limit: u32) -> Vec<DomainIndexEntry>
         = node_admin::DOMAIN_MEMBERS(DomainMembersRequest { name, first, limit }) for AuditedAdmin via requests;
     fn domain_links(name: &DomainName, kind: LinkKind, after: Option<LinkKey>, limit: u32) -> Vec<Link>
         = node_admin::DOMAIN_LINKS(DomainLinksRequest { name, kind => aliases, after, limit }) for AuditedAdmin via requests;
@@ -47,7 +47,7 @@ calls! {
 
 messages! {
     SourceValues => SourceValuesResponse { has_user, address, quota_bytes, could_refill_address };
-    Member => DomainMember { account, storage_bytes, is_team => team, name };
+    DomainIndexEntry => DomainMember { account, storage_bytes, is_team => team, name };
 }
 
 wrappers! {

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use super::{Abort, Applied, ApplyError, links};
 use crate::layout::address_index::AddressIndex;
-use crate::layout::domain::{DomainRow, MemberRow, encode_survey};
+use crate::layout::domain::{DomainIndexRow, DomainRow, encode_survey};
 use crate::layout::key;
 use crate::rows::Rows;
 use mailstore::account_lists::NamedAccount;
-use mailstore::domain::{Domain, DomainChange, DomainCommand, DomainError, MemberChange, MemberCheck};
+use mailstore::domain::{
+    Domain, DomainChange, DomainCommand, DomainError, DomainIndexChange, DomainIndexCheck,
+};
 use mailstore::error::Rejection;
 use mailstore::ids::AccountId;
 use mailstore::reply::Reply;
@@ -55,7 +57,7 @@ fn changed(
             let domain = known.unwrap_or_else(|| Domain::new(change.name.clone(), time));
             Ok(Some(configure(domain, change, time)?))
         }
-        (DomainCommand::Remove, Some(domain)) if domain.has_members() => {
+        (DomainCommand::Remove, Some(domain)) if domain.has_accounts_or_teams() => {
             Err(Rejection::from(DomainError::InUse).into())
         }
         (DomainCommand::Remove, _) => {
@@ -68,10 +70,10 @@ fn changed(
             Ok(known)
         }
         (DomainCommand::ChangeLinks(change), known) => links::change(rows, change, time).map(|()| known),
-        (DomainCommand::ChangeMembers(change), None) if change.admitted.is_empty() => Ok(None),
-        (DomainCommand::ChangeMembers(change), known) => {
+        (DomainCommand::ChangeIndex(change), None) if change.admitted.is_empty() => Ok(None),
+        (DomainCommand::ChangeIndex(change), known) => {
             let mut domain = known.unwrap_or_else(|| Domain::new(change.name.clone(), time));
-            change_members(rows, &mut domain, change, time)?;
+            change_index(rows, &mut domain, change, time)?;
             Ok(Some(domain))
         }
         (DomainCommand::MarkPolicyApplied(version), known) => Ok(known.map(|domain| Domain {
@@ -85,26 +87,26 @@ fn configure(mut domain: Domain, change: &DomainChange, time: Timestamp) -> Resu
     let policy = domain.policy();
     let was_alias = domain.settings.alias_of.is_some();
     change.apply_to(&mut domain.settings);
-    if domain.settings.alias_of.is_some() && !was_alias && domain.has_members() {
+    if domain.settings.alias_of.is_some() && !was_alias && domain.has_accounts_or_teams() {
         return Err(DomainError::InUse.into());
     }
     if !domain.policy().has_same_effect(policy) {
         domain.policy_version = policy.version.saturating_add(1).max(time.0);
-        domain.is_policy_pending = domain.has_members();
+        domain.is_policy_pending = domain.has_accounts_or_teams();
     }
     domain.configured = domain.configured.max(Some(time));
     Ok(domain)
 }
 
 /// Writes the index only if the whole change is accepted.
-fn change_members(
+fn change_index(
     rows: &mut dyn Rows,
     domain: &mut Domain,
-    change: &MemberChange,
+    change: &DomainIndexChange,
     time: Timestamp,
 ) -> Result<(), Abort> {
     let admitted = change.admitted.iter().map(|member| {
-        let row = MemberRow {
+        let row = DomainIndexRow {
             storage_bytes: member.storage_bytes,
             is_team: member.is_team,
             name: member.name.clone(),
@@ -113,11 +115,11 @@ fn change_members(
         (member.account, Some(row))
     });
     let released = change.released.iter().map(|account| (*account, None));
-    let wanted: BTreeMap<AccountId, Option<MemberRow>> = admitted.chain(released).collect();
+    let wanted: BTreeMap<AccountId, Option<DomainIndexRow>> = admitted.chain(released).collect();
     let mut writes = Vec::new();
     for (account, mut new) in wanted {
-        let old = rows.get(&key::member(account))?.map(|bytes| MemberRow::decode(&bytes)).transpose()?;
-        if let (MemberCheck::UnchangedSince(since), Some(old)) = (change.check, &old)
+        let old = rows.get(&key::member(account))?.map(|bytes| DomainIndexRow::decode(&bytes)).transpose()?;
+        if let (DomainIndexCheck::UnchangedSince(since), Some(old)) = (change.check, &old)
             && old.changed > since
         {
             // An operation may be in progress, so the entry stays. If it is from before the index of addresses, it only gets its name.
@@ -127,26 +129,26 @@ fn change_members(
             let Some(name) = new.and_then(|new| new.name) else {
                 continue;
             };
-            new = Some(MemberRow { name: Some(name), ..old.clone() });
+            new = Some(DomainIndexRow { name: Some(name), ..old.clone() });
         }
         count(domain, old.as_ref(), new.as_ref());
-        if let (MemberCheck::Limits | MemberCheck::Conversion, Some(new)) = (change.check, &new) {
-            let is_new = |old: &MemberRow| change.check == MemberCheck::Conversion && old.is_team;
+        if let (DomainIndexCheck::Limits | DomainIndexCheck::Conversion, Some(new)) = (change.check, &new) {
+            let is_new = |old: &DomainIndexRow| change.check == DomainIndexCheck::Conversion && old.is_team;
             check_limits(domain, old.as_ref().filter(|old| !is_new(old)), new).map_err(Rejection::from)?;
         }
         writes.push((account, old.and_then(|old| old.name), new));
     }
     for (account, old_name, row) in writes {
-        write_member(rows, account, old_name, row)?;
+        write_index_entry(rows, account, old_name, row)?;
     }
     Ok(())
 }
 
-fn write_member(
+fn write_index_entry(
     rows: &mut dyn Rows,
     account: AccountId,
     old_name: Option<String>,
-    row: Option<MemberRow>,
+    row: Option<DomainIndexRow>,
 ) -> Result<(), Abort> {
     match &row {
         Some(row) => rows.put(key::member(account), row.encode()),
@@ -165,12 +167,12 @@ fn write_member(
     Ok(())
 }
 
-fn count(domain: &mut Domain, old: Option<&MemberRow>, new: Option<&MemberRow>) {
-    let amounts = |row: Option<&MemberRow>| {
+fn count(domain: &mut Domain, old: Option<&DomainIndexRow>, new: Option<&DomainIndexRow>) {
+    let amounts = |row: Option<&DomainIndexRow>| {
         let bytes = row.filter(|row| !row.is_team).map(|row| row.storage_bytes);
         (u64::from(bytes.is_some()), u64::from(bytes == Some(None)), u128::from(bytes.flatten().unwrap_or(0)))
     };
-    let teams = |row: Option<&MemberRow>| u64::from(row.is_some_and(|row| row.is_team));
+    let teams = |row: Option<&DomainIndexRow>| u64::from(row.is_some_and(|row| row.is_team));
     domain.teams = domain.teams.saturating_sub(teams(old)).saturating_add(teams(new));
     let old = amounts(old);
     let new = amounts(new);
@@ -180,9 +182,13 @@ fn count(domain: &mut Domain, old: Option<&MemberRow>, new: Option<&MemberRow>) 
 }
 
 /// Checks a domain that already counts the change. A reduction is never rejected.
-fn check_limits(domain: &Domain, old: Option<&MemberRow>, new: &MemberRow) -> Result<(), DomainError> {
+fn check_limits(
+    domain: &Domain,
+    old: Option<&DomainIndexRow>,
+    new: &DomainIndexRow,
+) -> Result<(), DomainError> {
     let settings = &domain.settings;
-    let size = |row: &MemberRow| row.storage_bytes.map_or(u128::MAX, u128::from);
+    let size = |row: &DomainIndexRow| row.storage_bytes.map_or(u128::MAX, u128::from);
     let is_too_much = |max| new.storage_bytes.is_none() || domain.assigned_bytes > u128::from(max);
     let of_its_kind = if new.is_team { domain.teams } else { domain.accounts };
     match old {

@@ -13,7 +13,7 @@ use mailstore::time::Timestamp;
 
 messages! {
     DomainRow => DomainRow { domain as Required, index, creation };
-    MemberRow => MemberRow { storage_bytes, is_team => team, name, changed };
+    DomainIndexRow => MemberRow { storage_bytes, is_team => team, name, changed };
     LinkRow => LinkRow { link as Required, changed };
 }
 
@@ -37,7 +37,7 @@ impl DomainRow {
 
 /// An account in the index of its domain.
 #[derive(Clone)]
-pub(crate) struct MemberRow {
+pub(crate) struct DomainIndexRow {
     pub(crate) storage_bytes: Option<u64>,
     pub(crate) is_team: bool,
     /// The account's name in the index of addresses, if it is there.
@@ -45,7 +45,7 @@ pub(crate) struct MemberRow {
     pub(crate) changed: Timestamp,
 }
 
-impl MemberRow {
+impl DomainIndexRow {
     pub(crate) fn encode(&self) -> Bytes {
         row::encode(self)
     }

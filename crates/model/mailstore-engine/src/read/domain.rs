@@ -6,12 +6,12 @@ use super::account::profile_and_counters;
 use super::changes::scan;
 use super::{ReadError, aliases, all_grants};
 use crate::layout::address_index::AddressIndex;
-use crate::layout::domain::{DomainRow, LinkRow, MemberRow, decode_survey};
+use crate::layout::domain::{DomainIndexRow, DomainRow, LinkRow, decode_survey};
 use crate::layout::key;
 use crate::rows::ReadRows;
 use mailstore::account_lists::{AddressPage, NamedAccount, Survey};
 use mailstore::border::AccountMarks;
-use mailstore::domain::{Domain, DomainName, Member};
+use mailstore::domain::{Domain, DomainIndexEntry, DomainName};
 use mailstore::ids::AccountId;
 use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::rights::{Grantee, Rights};
@@ -23,11 +23,15 @@ pub fn domain(rows: &dyn ReadRows) -> Result<Option<Domain>, ReadError> {
 }
 
 /// Returns up to `limit` accounts of the domain, but at least one if it has any, from `first` on.
-pub fn domain_members(rows: &dyn ReadRows, first: AccountId, limit: usize) -> Result<Vec<Member>, ReadError> {
+pub fn domain_members(
+    rows: &dyn ReadRows,
+    first: AccountId,
+    limit: usize,
+) -> Result<Vec<DomainIndexEntry>, ReadError> {
     let mut members = Vec::new();
     scan(rows, &key::members_from(first), &mut |key, row| {
-        let row = MemberRow::decode(row)?;
-        members.push(Member {
+        let row = DomainIndexRow::decode(row)?;
+        members.push(DomainIndexEntry {
             account: key::account_in(key)?,
             storage_bytes: row.storage_bytes,
             is_team: row.is_team,
@@ -75,7 +79,7 @@ pub fn domain_links(
     Ok(links)
 }
 
-/// Returns the domains that an account names without being their member: by an alias, by a grant, or as a removed account.
+/// Returns the domains that an account names without being in their index: by an alias, by a grant, or as a removed account.
 pub fn named_domains(rows: &dyn ReadRows) -> Result<BTreeSet<DomainName>, ReadError> {
     let Some((profile, counters)) = profile_and_counters(rows)? else {
         return Ok(BTreeSet::new());
@@ -90,7 +94,7 @@ pub fn named_domains(rows: &dyn ReadRows) -> Result<BTreeSet<DomainName>, ReadEr
             named.insert(name);
         }
     }
-    match Member::of(&account) {
+    match DomainIndexEntry::of(&account) {
         Some((own, _)) => {
             named.remove(&own);
         }

@@ -5,8 +5,8 @@ use proto_convert::{messages, oneofs, scalars};
 use super::{Boxed, Required, Wire, proto};
 use crate::account_lists::{AddressPage, NamedAccount, RankedAccounts, Survey};
 use crate::domain::{
-    Domain, DomainChange, DomainCommand, DomainField, DomainPolicy, DomainSettings, Hosting, Member,
-    MemberChange, MemberCheck,
+    Domain, DomainChange, DomainCommand, DomainField, DomainIndexChange, DomainIndexCheck, DomainIndexEntry,
+    DomainPolicy, DomainSettings, Hosting,
 };
 use crate::error::DecodeError;
 use crate::links::{Link, LinkChange};
@@ -22,8 +22,8 @@ messages! {
     };
     DomainPolicy => DomainPolicy { version, is_suspended => suspended, sharing };
     DomainChange => DomainChange { name, settings as Required, fields };
-    Member => Member { account, is_team => team, storage_bytes, name };
-    MemberChange => MemberChange { name, admitted, released, check };
+    DomainIndexEntry => Member { account, is_team => team, storage_bytes, name };
+    DomainIndexChange => MemberChange { name, admitted, released, check };
     LinkChange => LinkChange { added, dropped, unchanged_since };
     NamedAccount => NamedAccount { name, account };
     AddressPage => AddressPage { entries, is_complete };
@@ -45,12 +45,12 @@ oneofs! {
         Configure(change) => Configure(change),
         Create(change, attempt) => Create(DomainCreation { change as Required, attempt }),
         Remove => Remove,
-        ChangeMembers(change) => ChangeMembers(change),
+        ChangeIndex(change) => ChangeMembers(change),
         MarkPolicyApplied(version) => MarkPolicyApplied(version),
         ChangeLinks(change) => ChangeLinks(change),
         RecordSurvey(survey) => RecordSurvey(survey as Boxed),
     };
-    MemberCheck => member_change::Check, "member check" {
+    DomainIndexCheck => member_change::Check, "member check" {
         Limits => Limits,
         Conversion => Conversion,
         Nothing => Nothing,

@@ -237,7 +237,7 @@ fn of_domain(command: &DomainCommand) -> Properties {
         // An unclaimed domain can have accounts, which its new settings may suspend.
         DomainCommand::Create(change, _) => Properties { revokes: change.is_claim(), ..PLAIN },
         DomainCommand::Configure(_) | DomainCommand::Remove => Properties { revokes: true, ..PLAIN },
-        DomainCommand::ChangeMembers(_)
+        DomainCommand::ChangeIndex(_)
         | DomainCommand::ChangeLinks(_)
         | DomainCommand::MarkPolicyApplied(_)
         | DomainCommand::RecordSurvey(_) => PLAIN,

@@ -7,7 +7,7 @@ pub use crate::account_lists::{AccountList, AddressPage, DomainList, ListQuery, 
 pub use crate::address::Address;
 pub use crate::border::SourceValues;
 pub use crate::domain::{Domain, DomainChange, DomainName, DomainSettings};
-pub use crate::domain::{DomainLookup, Member};
+pub use crate::domain::{DomainIndexEntry, DomainLookup};
 pub use crate::error::StoreError;
 pub use crate::ids::{AccountId, GroupId};
 pub use crate::last_use::UseWatch;
@@ -211,7 +211,7 @@ port! {
         async fn domains(&self, group: GroupId) -> Result<Vec<Domain>, StoreError>;
 
         /// Returns up to `limit` entries of a domain's index, from the account `first` on.
-        async fn domain_members(&self, name: &DomainName, first: AccountId, limit: u32) -> Result<Vec<Member>, StoreError>;
+        async fn domain_members(&self, name: &DomainName, first: AccountId, limit: u32) -> Result<Vec<DomainIndexEntry>, StoreError>;
 
         /// Returns up to `limit` of a domain's links of one kind.
         async fn domain_links(

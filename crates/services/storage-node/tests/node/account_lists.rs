@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::TryStreamExt;
 use mailstore::account_lists::{ListOrder, ListQuery, Ranking, SMALL_DOMAIN_ACCOUNTS_MAX};
 use mailstore::command::{Command, Subject};
-use mailstore::domain::{DomainCommand, Member, MemberChange, MemberCheck};
+use mailstore::domain::{DomainCommand, DomainIndexChange, DomainIndexCheck, DomainIndexEntry};
 use mailstore::ports::{AccountLists, AccountPage, Administration, TenantAdministration};
 use simulation::{World, WorldOptions};
 
@@ -58,20 +58,18 @@ async fn large_domain() -> (World, Vec<String>) {
         router.account_suspend(&by_address(user), true).await.expect("suspended");
     }
     let accounts = router.domain_accounts(&domain(ORG), AccountPage::default()).await.expect("a list");
-    let members =
-        accounts.map_ok(|info| Member { name: None, ..Member::of(&info.account).expect("a member").1 });
-    let unnamed = MemberChange {
+    let members = accounts.map_ok(|info| DomainIndexEntry {
+        name: None,
+        ..DomainIndexEntry::of(&info.account).expect("a member").1
+    });
+    let unnamed = DomainIndexChange {
         name: domain(ORG),
         admitted: members.try_collect().await.expect("all accounts"),
         released: Vec::new(),
-        check: MemberCheck::Nothing,
+        check: DomainIndexCheck::Nothing,
     };
-    propose(
-        &world,
-        Subject::Domain(domain(ORG).id()),
-        Command::Domain(DomainCommand::ChangeMembers(unnamed)),
-    )
-    .await;
+    propose(&world, Subject::Domain(domain(ORG).id()), Command::Domain(DomainCommand::ChangeIndex(unnamed)))
+        .await;
     (world, users)
 }
 

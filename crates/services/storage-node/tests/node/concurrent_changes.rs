@@ -5,7 +5,7 @@ use std::time::Duration;
 use accounts::AccountRouter;
 use mailstore::account::{AccountState, QuotaChange, QuotaLimits};
 use mailstore::command::{AccountCommand, Command};
-use mailstore::domain::{DomainError, DomainSettings, Hosting, Member};
+use mailstore::domain::{DomainError, DomainIndexEntry, DomainSettings, Hosting};
 use mailstore::login::{LoginRules, Protocols, RulesChange};
 use mailstore::ports::{AccountSelector, Administration, TenantAdministration};
 use mailstore::query::AccountInfo;
@@ -103,7 +103,7 @@ impl Change {
 /// Checks that the domains of the account count exactly what it has.
 async fn check_counts(router: &AccountRouter, first_domain: &str, info: &AccountInfo, case: &str) {
     for name in [domain(first_domain), domain(&format!("{}.example", info.account.id))] {
-        let member = Member::of(&info.account).filter(|(own, _)| *own == name);
+        let member = DomainIndexEntry::of(&info.account).filter(|(own, _)| *own == name);
         let expected = member.map_or((0, 0), |(_, member)| (1, member.storage_bytes.unwrap_or(0).into()));
         let counted = router.domain_show(&name).await;
         assert_eq!(

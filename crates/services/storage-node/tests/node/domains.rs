@@ -7,8 +7,8 @@ use futures::{StreamExt, TryStreamExt};
 use mailstore::account::{AccountState, QuotaLimits};
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::domain::{
-    Domain, DomainChange, DomainCommand, DomainError, DomainField, DomainName, DomainSettings, Member,
-    MemberChange, MemberCheck,
+    Domain, DomainChange, DomainCommand, DomainError, DomainField, DomainIndexChange, DomainIndexCheck,
+    DomainIndexEntry, DomainName, DomainSettings,
 };
 use mailstore::ports::{
     AccountPage, Administration, DeliveryOutcome, RecipientRefusal, TenantAdministration,
@@ -254,9 +254,13 @@ async fn accounts_of_an_earlier_version_are_indexed() {
     // That version knew no domains.
     for (name, account) in [(domain(ORG), demo), (domain("example.net"), eve)] {
         let subject = Subject::Domain(name.id());
-        let release =
-            MemberChange { name, admitted: Vec::new(), released: vec![account], check: MemberCheck::Nothing };
-        for command in [DomainCommand::ChangeMembers(release), DomainCommand::Remove] {
+        let release = DomainIndexChange {
+            name,
+            admitted: Vec::new(),
+            released: vec![account],
+            check: DomainIndexCheck::Nothing,
+        };
+        for command in [DomainCommand::ChangeIndex(release), DomainCommand::Remove] {
             propose(&world, subject.clone(), Command::Domain(command)).await;
         }
     }
@@ -272,14 +276,15 @@ async fn accounts_of_an_earlier_version_are_indexed() {
 async fn daily_scan_corrects_the_index_but_spares_operations_in_progress() {
     let (world, router) = site(1).await;
     let [demo, ada] = [add(&world, DEMO).await, add(&world, ADA).await].map(|added| added.expect("added"));
-    let member = |account, storage_bytes| Member { account, storage_bytes, is_team: false, name: None };
-    let damage = MemberChange {
+    let member =
+        |account, storage_bytes| DomainIndexEntry { account, storage_bytes, is_team: false, name: None };
+    let damage = DomainIndexChange {
         name: domain(ORG),
         admitted: vec![member(AccountId([7; 16]), Some(5)), member(ada, Some(70))],
         released: vec![demo],
-        check: MemberCheck::Nothing,
+        check: DomainIndexCheck::Nothing,
     };
-    propose(&world, Subject::Domain(domain(ORG).id()), Command::Domain(DomainCommand::ChangeMembers(damage)))
+    propose(&world, Subject::Domain(domain(ORG).id()), Command::Domain(DomainCommand::ChangeIndex(damage)))
         .await;
     suspend(&router, true).await;
     let counts = async || {
@@ -304,16 +309,16 @@ async fn domain_moves_with_its_slot() {
         .find(|name| stage.world.layout().slots().group_of(name.id().slot()) == from)
         .expect("a domain");
     let admit = |number| {
-        Command::Domain(DomainCommand::ChangeMembers(MemberChange {
+        Command::Domain(DomainCommand::ChangeIndex(DomainIndexChange {
             name: name.clone(),
-            admitted: vec![Member {
+            admitted: vec![DomainIndexEntry {
                 account: AccountId([number; 16]),
                 storage_bytes: None,
                 is_team: false,
                 name: None,
             }],
             released: Vec::new(),
-            check: MemberCheck::Limits,
+            check: DomainIndexCheck::Limits,
         }))
     };
     // The source's log gets far ahead of the target's.

@@ -9,8 +9,8 @@ use super::values::{account_id, address, limits, time};
 use crate::border::BorderCommand;
 use crate::command::{AccountCommand, Command};
 use crate::domain::{
-    DomainChange, DomainCommand, DomainField, DomainName, DomainPolicy, DomainSettings, Hosting, Member,
-    MemberChange, MemberCheck,
+    DomainChange, DomainCommand, DomainField, DomainIndexChange, DomainIndexCheck, DomainIndexEntry,
+    DomainName, DomainPolicy, DomainSettings, Hosting,
 };
 use crate::forwarding::{Forward, ForwardingCommand, TargetChange, Vacation, VacationState, VacationSwap};
 use crate::links::{Link, LinkChange};
@@ -65,13 +65,14 @@ fn survey() -> impl Strategy<Value = crate::account_lists::Survey> {
 }
 
 pub fn domain_command() -> impl Strategy<Value = Command> {
-    let member = (account_id(), address(), any::<Option<u64>>(), any::<bool>())
-        .prop_map(|(account, address, bytes, is_team)| Member::new(account, &address, bytes, is_team));
+    let member = (account_id(), address(), any::<Option<u64>>(), any::<bool>()).prop_map(
+        |(account, address, bytes, is_team)| DomainIndexEntry::new(account, &address, bytes, is_team),
+    );
     let check = prop_oneof![
-        Just(MemberCheck::Limits),
-        Just(MemberCheck::Conversion),
-        Just(MemberCheck::Nothing),
-        time().prop_map(MemberCheck::UnchangedSince)
+        Just(DomainIndexCheck::Limits),
+        Just(DomainIndexCheck::Conversion),
+        Just(DomainIndexCheck::Nothing),
+        time().prop_map(DomainIndexCheck::UnchangedSince)
     ];
     let members = (domain_name(), vec(member, 0..3), vec(account_id(), 0..3), check);
     let change = (domain_name(), settings(), subsequence(&DomainField::ALL[..], 0..8));
@@ -82,8 +83,8 @@ pub fn domain_command() -> impl Strategy<Value = Command> {
                 settings,
                 fields
             })),
-            members.prop_map(|(name, admitted, released, check)| DomainCommand::ChangeMembers(
-                MemberChange { name, admitted, released, check }
+            members.prop_map(|(name, admitted, released, check)| DomainCommand::ChangeIndex(
+                DomainIndexChange { name, admitted, released, check }
             )),
             any::<u64>().prop_map(DomainCommand::MarkPolicyApplied),
             Just(DomainCommand::Remove),
