@@ -77,5 +77,7 @@ messages! {
         };
     // Absent rules would allow every login, which must be requested explicitly.
     (AccountSelector, RulesChange) [(account, RulesChange { rules, keeps_protocols, keeps_networks })]
-        => AccountAllowRequest { account, rules => login_rules as Required, keeps_protocols => keep_protocols, keeps_networks => keep_networks };
+        => AccountAllowRequest {
+            account, rules => login_rules as Required, keeps_protocols => keep_protocols, keeps_networks => keep_networks,
+        };
 }

@@ -85,7 +85,7 @@ impl Fixture {
     }
 }
 
-fn assert_round_trip<P, T: Wire<P> + Clone + PartialEq + std::fmt::Debug>(value: &T) {
+fn assert_round_trip<P, T: Wire<P> + PartialEq + std::fmt::Debug>(value: &T) {
     assert_eq!(T::from_wire(value.to_wire()).as_ref(), Ok(value));
 }
 

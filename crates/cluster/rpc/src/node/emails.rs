@@ -66,7 +66,9 @@ calls! {
 }
 
 messages! {
-    Selection => EmailSelection { has_mailboxes, emails, threads, has_summaries, has_part_sizes, includes_removed, is_for_push, accepts_slim };
+    Selection => EmailSelection {
+        has_mailboxes, emails, threads, has_summaries, has_part_sizes, includes_removed, is_for_push, accepts_slim,
+    };
     Snapshot => EmailSnapshot { states, modseq, mailboxes, emails };
     States => EmailStates { mailbox, thread, email, delivery };
     CountedMailbox [Self {

@@ -8,7 +8,7 @@ use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::members::MemberEntry;
 use mailstore::ports::{AclEntry, NodeTenants};
 use mailstore::time::Timestamp;
-use mailstore::{AccountId, DecodeError, GroupId};
+use mailstore::{AccountId, GroupId};
 use proto_convert::messages;
 
 use super::NodeClient;
@@ -46,6 +46,11 @@ calls! {
 }
 
 messages! {
+    // Peers of 0.6.0 read the flags that are always set.
+    DomainLookup => DomainResponse {
+        is_complete => complete, has_links => links_complete, is_unconfirmed, domain => encoded_domain;
+        supported: true, keeps_borders: true, has_identities: true, has_lists: true,
+    };
     SourceValues => SourceValuesResponse { has_user, address, quota_bytes, could_refill_address };
     DomainIndexEntry => DomainMember { account, storage_bytes, is_team => team, name };
 }
@@ -58,29 +63,4 @@ wrappers! {
     DomainSurveyResponse { encoded_survey: Option<bytes::Bytes> };
     DomainLinksResponse { encoded_links: Vec<bytes::Bytes> };
     DomainMembersResponse { members: Vec<proto::DomainMember> };
-}
-
-/// Peers of 0.6.0 read the flags that are always set.
-impl Wire<proto::DomainResponse> for DomainLookup {
-    fn to_wire(&self) -> proto::DomainResponse {
-        proto::DomainResponse {
-            complete: self.is_complete,
-            links_complete: self.has_links,
-            is_unconfirmed: self.is_unconfirmed,
-            encoded_domain: self.domain.to_wire(),
-            supported: true,
-            keeps_borders: true,
-            has_identities: true,
-            has_lists: true,
-        }
-    }
-
-    fn from_wire(wire: proto::DomainResponse) -> Result<Self, DecodeError> {
-        Ok(Self {
-            is_complete: wire.complete,
-            has_links: wire.links_complete,
-            is_unconfirmed: wire.is_unconfirmed,
-            domain: Wire::from_wire(wire.encoded_domain)?,
-        })
-    }
 }

@@ -62,7 +62,8 @@ scalars! {
 macro_rules! byte_arrays {
     ($($type:ty: $what:literal;)+) => {
         scalars! {$(
-            $type => Bytes, |id| Bytes::copy_from_slice(&id.0), |wire| wire[..].try_into().map(Self).map_err(|_| DecodeError::Invalid($what));
+            $type => Bytes, |id| Bytes::copy_from_slice(&id.0),
+            |wire| wire[..].try_into().map(Self).map_err(|_| DecodeError::Invalid($what));
         )+}
     };
 }

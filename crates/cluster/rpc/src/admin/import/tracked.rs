@@ -17,32 +17,12 @@ const STATUS_UIDS_MAX: usize = 1 << 26;
 
 messages! {
     ImportOrigin => ImportOrigin { source, mailbox, uid_validity };
+    // Importers of 0.6.0 read `tracking`.
+    ImportStatus => ImportStatusResponse {
+        has_undelete => undelete, message_bytes_max, is_in_use => in_use, origins, untracked, rights, annotations; tracking: true,
+    };
     OriginRecord => OriginRecord { mailbox, origin as Required, uids as Runs<STATUS_UIDS_MAX> };
     (UidValidity, UidMap) [(uid_validity, uids)] => UntrackedImport { uid_validity, uids as Runs<STATUS_UIDS_MAX> };
-}
-
-/// Importers of 0.6.0 read `tracking`.
-impl Wire<proto::ImportStatusResponse> for ImportStatus {
-    fn to_wire(&self) -> proto::ImportStatusResponse {
-        let Self { has_undelete, message_bytes_max, is_in_use, origins, untracked, rights, annotations } =
-            self;
-        let tracking = &true;
-        encode!(ImportStatusResponse {
-            tracking, has_undelete => undelete, message_bytes_max, is_in_use => in_use, origins, untracked, rights, annotations,
-        })
-    }
-
-    fn from_wire(wire: proto::ImportStatusResponse) -> Result<Self, DecodeError> {
-        Ok(Self {
-            has_undelete: wire.undelete,
-            message_bytes_max: wire.message_bytes_max,
-            is_in_use: wire.in_use,
-            origins: Wire::from_wire(wire.origins)?,
-            untracked: Wire::from_wire(wire.untracked)?,
-            rights: Wire::from_wire(wire.rights)?,
-            annotations: Wire::from_wire(wire.annotations)?,
-        })
-    }
 }
 
 /// A map of at most `UIDS_MAX` UIDs, sent as runs of consecutive ones.
