@@ -175,7 +175,7 @@ impl Certificates {
         });
         let named_by = match inner.given {
             Some(_) => CertificateSetting::Files,
-            None => CertificateSetting::AuthorityDirectory("tls.ca_dir"),
+            None => CertificateSetting::AuthorityDirectory,
         };
         let server = Arc::new(server.map_err(|error| unusable(&files, named_by, &error))?);
         inner.in_use.lock().mail = Some((Arc::clone(&server), host.to_owned()));
@@ -302,7 +302,7 @@ pub fn load_cluster_certificate(
 }
 
 /// Describes why the client-facing certificate is unusable, with its settings, files and a hint.
-fn unusable(files: &CertificateFiles, named_by: CertificateSetting<'_>, error: &TlsError) -> Failure {
+fn unusable(files: &CertificateFiles, named_by: CertificateSetting, error: &TlsError) -> Failure {
     let mut defects = files.diagnose(host::now());
     // These do not prevent serving it.
     defects.retain(|(_, defect)| {
@@ -317,7 +317,7 @@ fn unusable(files: &CertificateFiles, named_by: CertificateSetting<'_>, error: &
         CertificateSetting::Files => {
             failure.advise("if both settings are unset, the server issues a certificate from its own CA")
         }
-        CertificateSetting::AuthorityDirectory(_) => failure,
+        CertificateSetting::AuthorityDirectory => failure,
     }
 }
 

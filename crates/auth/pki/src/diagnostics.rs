@@ -11,19 +11,19 @@ use tls::{CertificateFile, CertificateFiles, CertificateProblem, Lifetime};
 
 /// The setting that locates a certificate and its key.
 #[derive(Clone, Copy, Debug)]
-pub enum CertificateSetting<'a> {
+pub enum CertificateSetting {
     /// `tls.cert_file` and `tls.key_file`.
     Files,
-    /// `tls.ca_dir`, in which the files have fixed names. Holds the key as the operator wrote it.
-    AuthorityDirectory(&'a str),
+    /// `tls.ca_dir`, in which the files have fixed names.
+    AuthorityDirectory,
 }
 
-impl<'a> CertificateSetting<'a> {
-    fn setting(self, file: CertificateFile) -> &'a str {
+impl CertificateSetting {
+    fn setting(self, file: CertificateFile) -> &'static str {
         match (self, file) {
             (Self::Files, CertificateFile::Chain) => "tls.cert_file",
             (Self::Files, CertificateFile::Key) => "tls.key_file",
-            (Self::AuthorityDirectory(key), _) => key,
+            (Self::AuthorityDirectory, _) => "tls.ca_dir",
         }
     }
 }
@@ -31,7 +31,7 @@ impl<'a> CertificateSetting<'a> {
 /// Formats each problem of a certificate. `user` is the user that must read the files.
 pub fn of_certificate(
     files: &CertificateFiles,
-    named_by: CertificateSetting<'_>,
+    named_by: CertificateSetting,
     defects: &[(CertificateFile, CertificateProblem)],
     user: &str,
 ) -> Vec<String> {

@@ -229,6 +229,8 @@ pub(crate) fn sha256(message: &[u8]) -> [u8; 32] {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -252,7 +254,7 @@ mod tests {
     #[test]
     fn newer_version_is_rejected() {
         let record = Credentials(Bytes::from_static(&[3, 0, 0, 0]));
-        assert!(matches!(Verifiers::decode(&record), Err(AuthError::UnknownVerifiersVersion(3))));
+        assert_matches!(Verifiers::decode(&record), Err(AuthError::UnknownVerifiersVersion(3)));
     }
 
     #[test]
@@ -260,10 +262,10 @@ mod tests {
         let record = Verifiers::derive("pencil", &cheap(), &salts()).unwrap().encode().0;
         for length in 1..record.len() {
             let cut = Credentials(record.slice(..length));
-            assert!(matches!(Verifiers::decode(&cut), Err(AuthError::MalformedVerifiers)), "{length}");
+            assert_matches!(Verifiers::decode(&cut), Err(AuthError::MalformedVerifiers), "{length}");
         }
         let longer = Credentials([&record[..], b"x"].concat().into());
-        assert!(matches!(Verifiers::decode(&longer), Err(AuthError::MalformedVerifiers)));
+        assert_matches!(Verifiers::decode(&longer), Err(AuthError::MalformedVerifiers));
     }
 
     #[test]

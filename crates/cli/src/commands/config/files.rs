@@ -78,11 +78,11 @@ impl FileCheck<'_> {
         let key = "tls.ca_dir";
         let has = |name: &str| directory.join(name).exists();
         if has("ca.key") {
-            self.pair(&named(&directory, "ca"), CertificateSetting::AuthorityDirectory(key), found);
+            self.pair(&named(&directory, "ca"), CertificateSetting::AuthorityDirectory, found);
         } else if has("ca.pem") {
             let before = found.len();
             for name in self.names() {
-                self.pair(&named(&directory, &name), CertificateSetting::AuthorityDirectory(key), found);
+                self.pair(&named(&directory, &name), CertificateSetting::AuthorityDirectory, found);
             }
             if found.len() == before {
                 self.cluster_certificates(&directory, found);
@@ -236,7 +236,7 @@ impl FileCheck<'_> {
             .collect())
     }
 
-    fn pair(&self, files: &CertificateFiles, named_by: CertificateSetting<'_>, found: &mut Vec<String>) {
+    fn pair(&self, files: &CertificateFiles, named_by: CertificateSetting, found: &mut Vec<String>) {
         let defects = files.diagnose(host::now());
         found.extend(diagnostics::of_certificate(files, named_by, &defects, &self.user));
     }
