@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::running_scripts::RunningScripts;
 use super::team::{described, pending_note};
-use super::{invalid, named, read_text};
+use super::{named, read_text};
 use crate::arguments::addresses::{AccountArgument, parse_target};
 use crate::arguments::point_in_time::{end_of_period, start_of_period};
 use crate::console::Console;
