@@ -70,7 +70,9 @@ impl Wire<proto::StoreError> for StoreError {
             Kind::Unavailable(text) => {
                 let text = printable(&text);
                 let reason = reason_of(sent, &text, &[FORMER_TEXTS, Outage::TEXTS]);
-                StoreError::Unavailable(Outage::from_reason(&reason).unwrap_or_else(|| text.into()))
+                // A stall that a peer has met says nothing about this process's own upload.
+                let outage = Outage::from_reason(&reason).filter(|outage| *outage != Outage::Stalled);
+                StoreError::Unavailable(outage.unwrap_or_else(|| text.into()))
             }
             Kind::NotLeader(answer) => StoreError::NotLeader { hint: answer.hint },
             Kind::WrongGroup(answer) => {
@@ -144,7 +146,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns each cause, with made-up values.
+    /// Returns each cause that a peer can report, with made-up values.
     fn causes() -> Vec<StoreError> {
         fn all<T: Into<StoreError>>(
             texts: &[(&str, &str)],
@@ -162,7 +164,10 @@ mod tests {
             all(Outage::TEXTS, Outage::from_reason),
             all(SourceOutage::TEXTS, SourceOutage::from_reason),
         ]
-        .concat()
+        .into_iter()
+        .flatten()
+        .filter(|error| *error != StoreError::Unavailable(Outage::Stalled))
+        .collect()
     }
 
     fn encode(error: &StoreError) -> proto::StoreError {
@@ -197,6 +202,14 @@ mod tests {
             };
             assert_eq!(decode(without_code(encode(&error).kind)), Ok(expected));
         }
+    }
+
+    #[test]
+    fn stall_of_a_peer_arrives_as_a_plain_outage() {
+        assert_eq!(
+            decode(encode(&Outage::Stalled.into())),
+            Ok(StoreError::unavailable("the storage node stalled"))
+        );
     }
 
     #[test]
