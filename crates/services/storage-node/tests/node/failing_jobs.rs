@@ -132,7 +132,7 @@ async fn domain_index_that_cannot_be_built_is_reported() {
 async fn no_job_fails_after_accounts_have_moved_or_were_purged() {
     const PURGED: &str = "purged@example.org";
     let mut world = World::new(&WorldOptions { groups: 2, has_topology: true, ..WorldOptions::single(1) });
-    offload::enable(&mut world.machine_mut("node-1").options, &SimBucket::default());
+    offload::enable(&mut world.machine_mut("node-1").options, &SimBucket::new(1));
     world.boot_all().await.expect("the node boots");
     let slot = world.add_account(DEMO, PASSWORD).await.expect("an account").slot();
     world.add_account(PURGED, PASSWORD).await.expect("an account");
