@@ -81,7 +81,7 @@ pub fn restore_elsewhere(cluster: Cluster, scratch: &Scratch, messages: usize) -
     };
     wait::until("the backup to have all mail", || {
         let accounts: Value = serde_json::from_str(&run(&["--dry-run", "--output", "json"])).ok()?;
-        let counts = accounts.as_array()?.iter().filter_map(|account| account["restored"].as_u64());
+        let counts = accounts.as_array()?.iter().filter_map(|account| account["stored"].as_u64());
         (counts.sum::<u64>() >= messages as u64).then_some(())
     });
     drop(cluster);

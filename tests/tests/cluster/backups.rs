@@ -46,7 +46,7 @@ fn restore(server: &Server, arguments: &[&str]) -> (u64, u64) {
     let accounts = json(server, &[&["restore"], arguments].concat());
     let sum =
         |field: &str| accounts.as_array().into_iter().flatten().filter_map(|one| one[field].as_u64()).sum();
-    (sum("restored"), sum("present"))
+    (sum("stored"), sum("already_present"))
 }
 
 /// Returns a timestamp, in whole seconds, after all previous changes and before all later ones.
