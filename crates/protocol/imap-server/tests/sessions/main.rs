@@ -51,7 +51,6 @@ mod uid_only;
 #[cfg(test)]
 mod unauthenticate;
 #[cfg(test)]
-#[cfg(test)]
 mod uploads;
 #[cfg(test)]
 mod urls;
