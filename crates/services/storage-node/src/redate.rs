@@ -78,7 +78,9 @@ impl Node {
 
     /// Corrects every account that it can.
     async fn redate_group(&self, group: GroupId) -> Result<(), WalkFailure> {
-        let mut walk = self.store.walk(group, DiskJob::Expiry);
+        // After a step, the dates must be right within the hour in which nothing expires.
+        let job = if self.store.environment().clock_step().is_some() { None } else { Some(DiskJob::Expiry) };
+        let mut walk = self.store.walk(group, job);
         while walk.next(|owner| self.redate_account(owner)).await.is_some() {}
         walk.finish()
     }
