@@ -549,7 +549,7 @@ pub struct DeletedQuery {
     /// Whether drafts match that a later version has replaced.
     #[prost(bool, tag = "6")]
     pub includes_old_drafts: bool,
-    /// Only the message with this `uid`. From feature level 14 on.
+    /// Only the message with this `uid`.
     #[prost(uint32, optional, tag = "7")]
     pub uid: ::core::option::Option<u32>,
 }
@@ -1636,7 +1636,7 @@ pub struct ImportStatusRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImportStatusResponse {
-    /// The cluster's feature level allows tracked imports.
+    /// Always true. Clients of 0.6.0 track no import without it.
     #[prost(bool, tag = "1")]
     pub tracking: bool,
     /// Removed messages go to undelete.
@@ -2275,7 +2275,7 @@ pub struct ExportedMessage {
     /// It was added to its mailbox by an import that preserved its UID.
     #[prost(bool, tag = "3")]
     pub imported: bool,
-    /// As in ListedMessage. Absent from a leader of version 0.5.0 or earlier.
+    /// As in ListedMessage.
     #[prost(bytes = "bytes", optional, tag = "4")]
     pub email_id: ::core::option::Option<::prost::bytes::Bytes>,
 }

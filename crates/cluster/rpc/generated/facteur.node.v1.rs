@@ -313,7 +313,6 @@ pub mod upload_piece {
         /// The content is complete. A stream that ends without this stores nothing.
         #[prost(message, tag = "3")]
         End(super::Empty),
-        /// Requires feature level 11.
         #[prost(message, tag = "4")]
         Packed(super::PackedChunk),
     }
@@ -381,7 +380,7 @@ pub mod subscribe_request {
         /// Unsubscribes.
         #[prost(message, tag = "4")]
         End(super::Empty),
-        /// From feature level 12 on. The items are a ResumedLoginStep for each message, and then the session's notices.
+        /// The items are a ResumedLoginStep for each message, and then the session's notices.
         #[prost(message, tag = "5")]
         Login(super::ResumeLoginRequest),
         /// The client's next SASL message in such a login.
@@ -598,15 +597,15 @@ pub struct DomainResponse {
     pub complete: bool,
     #[prost(bytes = "bytes", optional, tag = "3")]
     pub encoded_domain: ::core::option::Option<::prost::bytes::Bytes>,
-    /// Whether every node supports feature level 11.
+    /// Always true. Peers of 0.6.0 read it.
     #[prost(bool, tag = "4")]
     pub keeps_borders: bool,
     #[prost(bool, tag = "5")]
     pub links_complete: bool,
-    /// Whether every node supports feature level 12.
+    /// Always true. Peers of 0.6.0 read it.
     #[prost(bool, tag = "6")]
     pub has_identities: bool,
-    /// Whether every node supports feature level 14.
+    /// Always true. Peers of 0.6.0 read it.
     #[prost(bool, tag = "7")]
     pub has_lists: bool,
     /// Whether the node may have been reverted to a snapshot, and so may lack addresses.
@@ -695,7 +694,7 @@ pub struct ProposeRequest {
     pub encoded_request_id: ::core::option::Option<::prost::bytes::Bytes>,
     #[prost(bytes = "bytes", tag = "3")]
     pub encoded_command: ::prost::bytes::Bytes,
-    /// Stored before the import that references it is committed. Requires feature level 6.
+    /// Stored before the import that references it is committed.
     #[prost(bytes = "bytes", repeated, tag = "200")]
     pub contents: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
@@ -1157,7 +1156,6 @@ pub mod node_admin {
         super::ScriptFlawsRequest,
         super::ScriptFlawsResponse,
     > = Method::new("/facteur.node.v1.NodeAdmin/ScriptFlaws");
-    /// Requires feature level 7.
     pub const MAY_FILE_INTO: Method<
         super::MayFileIntoRequest,
         super::MayFileIntoResponse,
@@ -1169,7 +1167,7 @@ pub mod node_admin {
     pub const REMOVE_MAIL: Method<super::RemoveMailRequest, super::Empty> = Method::new(
         "/facteur.node.v1.NodeAdmin/RemoveMail",
     );
-    /// Carries an encoded facteur.admin.v1.ExportMessagesRequest and its response. Requires feature level 6.
+    /// Carries an encoded facteur.admin.v1.ExportMessagesRequest and its response.
     pub const EXPORT_MESSAGES: Method<super::EncodedRequest, super::EncodedResponse> = Method::new(
         "/facteur.node.v1.NodeAdmin/ExportMessages",
     );
@@ -1191,7 +1189,6 @@ pub mod node_admin {
     pub const DOMAIN: Method<super::DomainRequest, super::DomainResponse> = Method::new(
         "/facteur.node.v1.NodeAdmin/Domain",
     );
-    /// These two require feature level 9.
     pub const DOMAINS: Method<
         super::AccountsRequest,
         crate::call::Streamed<super::EncodedResponse>,
@@ -1218,7 +1215,6 @@ pub mod node_admin {
         super::AccountRequest,
         crate::call::Streamed<super::EncodedResponse>,
     > = Method::new("/facteur.node.v1.NodeAdmin/AclEntries");
-    /// These two require feature level 11.
     pub const ACCOUNTS_NAMING: Method<
         super::AccountsNamingRequest,
         super::AccountsNamingResponse,
@@ -1227,17 +1223,17 @@ pub mod node_admin {
         super::AccountRequest,
         super::SourceValuesResponse,
     > = Method::new("/facteur.node.v1.NodeAdmin/SourceValues");
-    /// Carries encoded facteur.admin.v1.MemberEntry messages. It requires feature level 16.
+    /// Carries encoded facteur.admin.v1.MemberEntry messages.
     pub const MEMBER_ENTRIES: Method<
         super::AccountRequest,
         crate::call::Streamed<super::EncodedResponse>,
     > = Method::new("/facteur.node.v1.NodeAdmin/MemberEntries");
-    /// Returns when an address record was last written. It requires feature level 16.
+    /// Returns when an address record was last written.
     pub const ADDRESS_CHANGED_AT: Method<
         super::AddressChangedAtRequest,
         super::AddressChangedAtResponse,
     > = Method::new("/facteur.node.v1.NodeAdmin/AddressChangedAt");
-    /// Asks the identity source whether an account's owner may still have its former address. It requires feature level 16.
+    /// Asks the identity source whether an account's owner may still have its former address.
     pub const SOURCE_KEEPS_ADDRESS: Method<
         super::SourceKeepsAddressRequest,
         super::SourceKeepsAddressResponse,
@@ -2171,7 +2167,7 @@ pub struct TakeOverRequest {
     /// Whether to go on although no majority of some group's standbys survives, or their bodies cannot be gathered.
     #[prost(bool, tag = "4")]
     pub accept_risk: bool,
-    /// Whether mailboxes keep their UIDVALIDITY. From feature level 16 on.
+    /// Whether mailboxes keep their UIDVALIDITY.
     #[prost(bool, tag = "5")]
     pub keep_caches: bool,
 }
@@ -2242,7 +2238,7 @@ pub struct DeliverRequest {
     pub encoded_content: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "4")]
     pub encoded_envelope: ::prost::bytes::Bytes,
-    /// Small content sent inline instead. Requires feature level 2.
+    /// Small content sent inline instead.
     #[prost(bytes = "bytes", optional, tag = "5")]
     pub octets: ::core::option::Option<::prost::bytes::Bytes>,
 }
@@ -2794,7 +2790,7 @@ pub struct ChangeSubmissionRequest {
     #[prost(message, optional, tag = "3")]
     pub change: ::core::option::Option<::mailstore::support::SubmissionChange>,
 }
-/// An account's mail as JMAP sees it, from feature level 12 on. A streamed response is the named message, encoded and sent in chunks.
+/// An account's mail as JMAP sees it. A streamed response is the named message, encoded and sent in chunks.
 /// The IDs of Emails and threads have 12 bytes. Times of arrival are seconds since 1970.
 pub mod emails {
     use crate::call::Method;
@@ -2839,7 +2835,6 @@ pub mod emails {
     pub const SEND_EMAIL: Method<super::SendEmailRequest, super::SendEmailResponse> = Method::new(
         "/facteur.node.v1.Emails/SendEmail",
     );
-    /// These two need feature level 13.
     pub const SUBMIT_GUARDED: Method<
         super::SubmitGuardedRequest,
         super::EncodedResponse,
@@ -3225,7 +3220,7 @@ pub struct SourceLoginRequest {
     /// The browser's IP address.
     #[prost(string, tag = "2")]
     pub client: ::prost::alloc::string::String,
-    /// The name that the user has given with their password, unless it was their address. From feature level 16 on.
+    /// The name that the user has given with their password, unless it was their address.
     #[prost(string, optional, tag = "3")]
     pub login_name: ::core::option::Option<::prost::alloc::string::String>,
 }
@@ -3280,7 +3275,6 @@ pub mod support {
         super::RecordFailedLoginRequest,
         super::RecordRefusalResponse,
     > = Method::new("/facteur.node.v1.Support/RecordFailedLogin");
-    /// Requires feature level 15.
     pub const SOURCE_LOGIN: Method<
         super::SourceLoginRequest,
         super::SourceLoginResponse,

@@ -15,7 +15,6 @@ pub mod replicate_piece {
         /// Ends the content. 32 bytes: the blob ID that it must hash to.
         #[prost(bytes, tag = "3")]
         End(::prost::bytes::Bytes),
-        /// Requires feature level 11.
         #[prost(message, tag = "4")]
         Packed(super::PackedChunk),
     }
@@ -50,7 +49,7 @@ pub struct WholeContent {
     pub blob: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "4")]
     pub octets: ::prost::bytes::Bytes,
-    /// Instead of the octets. Requires feature level 11.
+    /// Instead of the octets.
     #[prost(message, repeated, tag = "5")]
     pub chunks: ::prost::alloc::vec::Vec<PackedChunk>,
 }

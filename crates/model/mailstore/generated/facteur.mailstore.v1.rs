@@ -27,7 +27,6 @@ pub struct QuotaLimits {
     pub storage_bytes: ::core::option::Option<u64>,
     #[prost(uint64, optional, tag = "2")]
     pub messages: ::core::option::Option<u64>,
-    /// Written from feature level 4 on.
     #[prost(uint64, optional, tag = "3")]
     pub mailboxes: ::core::option::Option<u64>,
 }
@@ -154,7 +153,7 @@ pub struct Account {
     /// Absent unless the account was created from a backup.
     #[prost(message, optional, tag = "241")]
     pub restoration: ::core::option::Option<Restoration>,
-    /// The bits of `AccountMarks`. From feature level 11 on.
+    /// The bits of `AccountMarks`.
     #[prost(uint32, tag = "280")]
     pub marks: u32,
 }
@@ -240,7 +239,7 @@ pub struct Uidl {
     /// The message's position in POP3 listings, if it differs from UID order.
     #[prost(uint32, optional, tag = "2")]
     pub place: ::core::option::Option<u32>,
-    /// Whether this server assigned it, so that it is shown as it is. From feature level 8 on.
+    /// Whether this server assigned it, so that it is shown as it is.
     #[prost(bool, tag = "3")]
     pub pinned: bool,
 }
@@ -269,7 +268,7 @@ pub struct SlotReleased {
 /// An ACL entry.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Grant {
-    /// Empty for `anyone`. From feature level 9 on, `*` for the users of the domain that `address` names.
+    /// Empty for `anyone`. `*` for the users of the domain that `address` names.
     #[prost(bytes = "bytes", tag = "1")]
     pub account: ::prost::bytes::Bytes,
     #[prost(string, tag = "2")]
@@ -286,7 +285,6 @@ pub enum AddressState {
     Unspecified = 0,
     Reserved = 1,
     Active = 2,
-    /// From feature level 6 on.
     Alias = 3,
 }
 impl AddressState {
@@ -328,7 +326,7 @@ pub struct DomainSettings {
     pub sharing: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "6")]
     pub alias_of: ::core::option::Option<::prost::alloc::string::String>,
-    /// From feature level 12 on: `off` or `unclaimed`.
+    /// `off` or `unclaimed`; absent for a hosted domain.
     #[prost(string, optional, tag = "7")]
     pub hosting: ::core::option::Option<::prost::alloc::string::String>,
 }
@@ -388,12 +386,10 @@ pub mod domain_command {
         ChangeMembers(super::MemberChange),
         #[prost(uint64, tag = "4")]
         MarkPolicyApplied(u64),
-        /// From feature level 11 on.
         #[prost(message, tag = "5")]
         Create(super::DomainCreation),
         #[prost(message, tag = "6")]
         ChangeLinks(super::LinkChange),
-        /// From feature level 14 on.
         #[prost(message, tag = "7")]
         RecordSurvey(super::Survey),
     }
@@ -480,7 +476,7 @@ pub struct Member {
     pub storage_bytes: ::core::option::Option<u64>,
     #[prost(bool, tag = "3")]
     pub team: bool,
-    /// The local part of its address, from feature level 14 on.
+    /// The local part of its address.
     #[prost(string, optional, tag = "4")]
     pub name: ::core::option::Option<::prost::alloc::string::String>,
 }
@@ -505,7 +501,6 @@ pub mod member_change {
         Nothing(super::Unit),
         #[prost(uint64, tag = "6")]
         UnchangedSince(u64),
-        /// From feature level 16 on.
         #[prost(message, tag = "7")]
         Conversion(super::Unit),
     }
@@ -584,7 +579,7 @@ pub struct RankedAccounts {
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub first: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
-/// Changes the index from which JMAP is served, and appends to its log. From feature level 12 on.
+/// Changes the index from which JMAP is served, and appends to its log.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct IndexUpdate {
     /// The version of the index that it is based on; zero for a new one.
@@ -695,7 +690,6 @@ pub struct RemoveMail {
     pub shown_in: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(bool, tag = "10")]
     pub purge: bool,
-    /// These three from feature level 14 on.
     #[prost(bool, tag = "11")]
     pub may_evict: bool,
     #[prost(bool, tag = "12")]
@@ -723,7 +717,7 @@ pub struct RemovalRow {
     pub is_hidden: bool,
     #[prost(message, optional, tag = "4")]
     pub uids: ::core::option::Option<UidSet>,
-    /// These three from feature level 14 on, and absent if empty.
+    /// These three are absent if empty.
     #[prost(message, optional, tag = "5")]
     pub marked: ::core::option::Option<UidSet>,
     #[prost(message, optional, tag = "6")]
@@ -781,7 +775,7 @@ pub struct Forward {
     #[prost(message, repeated, tag = "3")]
     pub bound: ::prost::alloc::vec::Vec<Target>,
 }
-/// A target with its binding, from feature level 12 on. Lists have the unbound ones as plain addresses.
+/// A target with its binding. Lists have the unbound ones as plain addresses.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Target {
     #[prost(string, tag = "1")]
@@ -803,7 +797,6 @@ pub mod target {
         Orphaned(super::Unit),
         #[prost(message, tag = "6")]
         Account(super::TargetAccount),
-        /// From feature level 16 on.
         #[prost(message, tag = "7")]
         Lapsed(super::Unit),
     }
@@ -845,7 +838,6 @@ pub mod forwarding_command {
         MakeTeam(super::Team),
         #[prost(message, tag = "5")]
         ChangeTargets(super::TargetChange),
-        /// From feature level 12 on.
         #[prost(message, tag = "6")]
         Rebind(super::Rebindings),
         #[prost(message, tag = "7")]
@@ -953,10 +945,8 @@ pub mod pack_command {
         Abandon(::prost::bytes::Bytes),
         #[prost(bytes, tag = "4")]
         Forget(::prost::bytes::Bytes),
-        /// Requires feature level 12.
         #[prost(message, tag = "5")]
         Return(super::ReturnedBodies),
-        /// Requires feature level 12.
         #[prost(message, tag = "6")]
         Report(super::PackDamage),
     }
@@ -984,7 +974,6 @@ pub struct PackCommit {
     /// Blob IDs.
     #[prost(bytes = "bytes", repeated, tag = "4")]
     pub returned: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// Requires feature level 12.
     #[prost(bool, tag = "5")]
     pub is_rewrite: bool,
 }
@@ -1058,10 +1047,8 @@ pub mod reply {
         TransferBegun(super::TransferBegun),
         #[prost(message, tag = "200")]
         Imported(super::Imported),
-        /// From feature level 6 on.
         #[prost(message, tag = "210")]
         Restored(super::Restored),
-        /// From feature level 13 on.
         #[prost(message, tag = "220")]
         Edited(super::Edited),
         #[prost(message, tag = "221")]
@@ -1303,7 +1290,6 @@ pub mod store_error {
         NotLeader(super::NotLeader),
         #[prost(message, tag = "11")]
         WrongGroup(super::SlotReleased),
-        /// From feature level 11 on.
         #[prost(message, tag = "12")]
         OffloadUnavailable(super::Unit),
     }
@@ -1368,7 +1354,6 @@ pub enum Rejection {
     NoSuchAppPassword = 220,
     AppPasswordExists = 221,
     TooManyAppPasswords = 222,
-    /// From feature level 9 on.
     ImpliedMessageLimit = 260,
     NoSuchDomain = 261,
     DomainExists = 262,
@@ -1864,10 +1849,8 @@ pub enum Protocol {
     Pop3 = 2,
     Managesieve = 3,
     Submission = 4,
-    /// Sent from feature level 10 on.
     SelfService = 5,
     PasswordChange = 6,
-    /// Sent from feature level 12 on.
     Jmap = 7,
 }
 impl Protocol {
@@ -2110,13 +2093,11 @@ pub struct OutgoingMail {
     /// Whether to notify the account's owner of a failure when there is no sender to notify.
     #[prost(bool, tag = "9")]
     pub owner_hears: bool,
-    /// From feature level 7 on. Absent for reports, and for mail that was queued below that level.
+    /// Absent for reports, and for mail that old entries have queued.
     #[prost(message, optional, tag = "60")]
     pub fallback: ::core::option::Option<Fallback>,
-    /// From feature level 11 on.
     #[prost(message, optional, tag = "61")]
     pub team_copy: ::core::option::Option<TeamCopy>,
-    /// From feature level 14 on.
     #[prost(message, optional, tag = "62")]
     pub submission: ::core::option::Option<crate::support::SubmissionLabel>,
     #[prost(oneof = "outgoing_mail::Content", tags = "7, 8")]
@@ -2133,7 +2114,7 @@ pub mod outgoing_mail {
         Octets(::prost::bytes::Bytes),
     }
 }
-/// What happens if a queued Sieve action fails permanently. From feature level 7 on.
+/// What happens if a queued Sieve action fails permanently.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Fallback {
     /// The user's script and the line of the action, if the failure is to be recorded there.
@@ -2211,7 +2192,7 @@ pub struct SettleOutgoing {
     /// Says that it is the latter. The effect is the same.
     #[prost(bool, tag = "4")]
     pub is_requeue: bool,
-    /// From feature level 13 on, says that `report` is the mail of this number in a lost history, and is to be queued once.
+    /// Says that `report` is the mail of this number in a lost history, and is to be queued once.
     #[prost(message, optional, tag = "5")]
     pub salvaged: ::core::option::Option<SalvageOrigin>,
     /// Those of the recipients that have failed, if the mail is a submission.
@@ -2258,7 +2239,7 @@ pub struct TeamCopy {
     /// The key of the message until the recipients are sorted; absent for those that the smarthost serves.
     #[prost(bytes = "bytes", optional, tag = "1")]
     pub local_key: ::core::option::Option<::prost::bytes::Bytes>,
-    /// From feature level 12 on: the copy is that of a forward.
+    /// The copy is that of a forward.
     #[prost(bool, tag = "2")]
     pub of_forward: bool,
 }
@@ -2435,10 +2416,10 @@ pub struct AccountInfo {
     pub app_passwords: ::prost::alloc::vec::Vec<AppPassword>,
     #[prost(message, optional, tag = "221")]
     pub login_rules: ::core::option::Option<LoginRules>,
-    /// The user of an identity source to whom the account is tied. From feature level 8 on.
+    /// The user of an identity source to whom the account is tied.
     #[prost(string, optional, tag = "222")]
     pub source_key: ::core::option::Option<::prost::alloc::string::String>,
-    /// The owner's names in that source. From feature level 16 on.
+    /// The owner's names in that source.
     #[prost(string, repeated, tag = "330")]
     pub login_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "260")]
@@ -3041,10 +3022,10 @@ pub struct Parcel {
     pub keywords: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "3")]
     pub messages: ::prost::alloc::vec::Vec<ParcelMessage>,
-    /// The user on whose behalf they are sent, from feature level 4 on; absent for an administrator.
+    /// The user on whose behalf they are sent; absent for an administrator.
     #[prost(bytes = "bytes", optional, tag = "24")]
     pub sender: ::core::option::Option<::prost::bytes::Bytes>,
-    /// Present if a Sieve script of the sender filed the message. From feature level 7 on.
+    /// Present if a Sieve script of the sender filed the message.
     #[prost(message, optional, tag = "60")]
     pub filing: ::core::option::Option<Filing>,
 }
@@ -3122,7 +3103,7 @@ pub mod webhook_command {
         /// The time before which events are dropped.
         #[prost(uint64, tag = "2")]
         Expire(u64),
-        /// From feature level 12 on: a message was refused because of the quota.
+        /// A message was refused because of the quota.
         #[prost(message, tag = "3")]
         ReportRefusal(super::Unit),
     }
@@ -3178,14 +3159,14 @@ pub struct WebhookQueue {
     pub lost_through: u64,
     #[prost(uint64, tag = "6")]
     pub lost_time: u64,
-    /// From feature level 12 on: the changes without an event, and the number and time of the last one.
+    /// The changes without an event, and the number and time of the last one.
     #[prost(uint64, tag = "7")]
     pub unreported: u64,
     #[prost(uint64, tag = "8")]
     pub unreported_through: u64,
     #[prost(uint64, tag = "9")]
     pub unreported_time: u64,
-    /// From feature level 12 on: the last quota event was QuotaExceed.
+    /// The last quota event was QuotaExceed.
     #[prost(bool, tag = "10")]
     pub is_over_quota: bool,
 }
@@ -3202,10 +3183,9 @@ pub struct Entry {
     pub time: u64,
     #[prost(message, optional, tag = "5")]
     pub command: ::core::option::Option<Command>,
-    /// Written from feature level 2 on.
     #[prost(message, repeated, tag = "6")]
     pub enclosed: ::prost::alloc::vec::Vec<Enclosure>,
-    /// Written from feature level 8 on. Its presence selects that level's rules.
+    /// Only old entries lack it. Its presence also selects the rules that `EntryPolicy` lists.
     #[prost(message, optional, tag = "7")]
     pub policy: ::core::option::Option<EntryPolicy>,
 }
@@ -3215,28 +3195,28 @@ pub struct EntryPolicy {
     /// The names to which special uses are bound. Empty unless the command changes the mailbox tree.
     #[prost(message, repeated, tag = "1")]
     pub special_names: ::prost::alloc::vec::Vec<NewMailbox>,
-    /// Written from feature level 9 on. Its presence selects that level's limits.
+    /// Only old entries lack it. Its presence also selects the limits that depend on the origin.
     #[prost(bool, optional, tag = "2")]
     pub is_from_user: ::core::option::Option<bool>,
-    /// Set from feature level 11 on. Selects that level's limits.
+    /// Deleted drafts are evicted first, and a COPY to another account may have more messages.
     #[prost(bool, tag = "3")]
     pub has_wide_limits: bool,
     /// The kinds of webhook events to queue, one bit each.
     #[prost(uint32, tag = "4")]
     pub events: u32,
-    /// Set from feature level 12 on. The end of a hold on the outgoing queue is recorded.
+    /// The end of a hold on the outgoing queue is recorded.
     #[prost(bool, tag = "5")]
     pub records_release: bool,
-    /// Set from feature level 12 on. Selects that level's rules for webhook events.
+    /// Large webhook events are split, refusals and changes without an event are reported, and no event delays a purge.
     #[prost(bool, tag = "6")]
     pub has_complete_events: bool,
-    /// From feature level 12 on. The command is rejected if the account has another modification sequence.
+    /// The command is rejected if the account has another modification sequence.
     #[prost(uint64, optional, tag = "7")]
     pub expected_modseq: ::core::option::Option<u64>,
-    /// From feature level 13 on. The command is rejected unless all of them hold.
+    /// The command is rejected unless all of them hold.
     #[prost(message, repeated, tag = "8")]
     pub conditions: ::prost::alloc::vec::Vec<Condition>,
-    /// From feature level 13 on. Whether the leader's clock may be wrong.
+    /// Whether the leader's clock may be wrong.
     #[prost(bool, optional, tag = "9")]
     pub is_clock_doubted: ::core::option::Option<bool>,
     /// The new replies that may join a thread.
@@ -3247,10 +3227,8 @@ pub struct EntryPolicy {
     pub history_seconds: ::core::option::Option<u64>,
     #[prost(message, optional, tag = "12")]
     pub attribution: ::core::option::Option<crate::support::Attribution>,
-    /// From feature level 14 on.
     #[prost(bool, tag = "13")]
     pub has_full_history: bool,
-    /// From feature level 16 on.
     #[prost(bool, tag = "14")]
     pub keeps_unusual_logins: bool,
 }
@@ -3343,7 +3321,7 @@ pub struct EditCommand {
     pub trash_allowance: ::core::option::Option<QuotaUsage>,
     #[prost(bool, tag = "11")]
     pub charges_net_size: bool,
-    /// From feature level 15 on: who edits, unless it is the owner.
+    /// Who edits, unless it is the owner.
     #[prost(message, optional, tag = "12")]
     pub reader: ::core::option::Option<EmailReader>,
 }
@@ -3435,7 +3413,7 @@ pub mod subject {
         /// The header of the group whose log holds the entry.
         #[prost(message, tag = "3")]
         Header(super::Unit),
-        /// The first half of the BLAKE3 hash of its name. From feature level 9 on.
+        /// The first half of the BLAKE3 hash of its name.
         #[prost(bytes, tag = "4")]
         Domain(::prost::bytes::Bytes),
     }
@@ -3453,7 +3431,7 @@ pub struct RequestId {
 /// than skip an entry.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Command {
-    /// The IMAPSIEVE event context of the command. From feature level 6 on.
+    /// The IMAPSIEVE event context of the command.
     #[prost(message, optional, tag = "201")]
     pub witness: ::core::option::Option<Witness>,
     #[prost(
@@ -3500,7 +3478,7 @@ pub mod command {
         MailboxRename(super::MailboxRename),
         #[prost(message, tag = "33")]
         MailboxSubscribe(super::MailboxSubscribe),
-        /// Name of the new mailbox that receives the messages of INBOX. From feature level 7 on.
+        /// Name of the new mailbox that receives the messages of INBOX.
         #[prost(string, tag = "65")]
         MailboxMoveInbox(::prost::alloc::string::String),
         #[prost(message, tag = "50")]
@@ -3515,7 +3493,6 @@ pub mod command {
         Expunge(super::Expunge),
         #[prost(message, tag = "55")]
         ClaimRecent(super::ClaimRecent),
-        /// From feature level 3 on.
         #[prost(message, tag = "56")]
         Deliver(super::Deliver),
         #[prost(message, tag = "57")]
@@ -3534,10 +3511,8 @@ pub mod command {
         SettleTransfer(super::SettleTransfer),
         #[prost(message, tag = "93")]
         RefuseTransfer(super::RefuseTransfer),
-        /// From feature level 3 on.
         #[prost(message, tag = "114")]
         Annotate(super::Annotate),
-        /// All that follow are from feature level 4 on.
         #[prost(message, tag = "115")]
         ChangeGrant(super::GrantChange),
         #[prost(message, tag = "116")]
@@ -3551,7 +3526,6 @@ pub mod command {
         ChangeAccessKey(super::AccessKeyChange),
         #[prost(message, tag = "150")]
         Gather(super::Gathered),
-        /// All that follow are from feature level 6 on.
         #[prost(message, tag = "170")]
         ChangeScript(super::ScriptChange),
         #[prost(message, tag = "171")]
@@ -3585,10 +3559,8 @@ pub mod command {
         AccountNoteRestoration(super::Restoration),
         #[prost(message, tag = "242")]
         AccountAddBodyKey(super::BodyKey),
-        /// From feature level 8 on.
         #[prost(message, tag = "250")]
         PinUidls(super::PinUidls),
-        /// From feature level 9 on.
         #[prost(message, tag = "260")]
         Domain(super::DomainCommand),
         #[prost(message, tag = "261")]
@@ -3596,7 +3568,6 @@ pub mod command {
         /// The user who gives up all rights in the account.
         #[prost(bytes, tag = "262")]
         AccountDropShares(::prost::bytes::Bytes),
-        /// From feature level 11 on.
         #[prost(message, tag = "280")]
         AccountBorder(super::BorderCommand),
         #[prost(message, tag = "281")]
@@ -3607,7 +3578,6 @@ pub mod command {
         AccountForwarding(super::ForwardingCommand),
         #[prost(message, tag = "284")]
         AccountWebhook(super::WebhookCommand),
-        /// Written from feature level 12 on.
         #[prost(message, tag = "285")]
         AccountSkipAhead(super::Unit),
         #[prost(message, tag = "286")]
@@ -3626,12 +3596,10 @@ pub mod command {
         AccountUpdateIndex(super::IndexUpdate),
         #[prost(message, tag = "293")]
         AccountSwapStorageLimit(super::StorageLimitSwap),
-        /// From feature level 13 on.
         #[prost(message, tag = "300")]
         EditEmails(super::EditCommand),
         #[prost(message, tag = "301")]
         AccountSupport(super::SupportCommand),
-        /// From feature level 16 on.
         #[prost(message, tag = "320")]
         AccountMembers(super::MembersCommand),
         #[prost(message, tag = "330")]
@@ -3730,13 +3698,12 @@ pub mod login_change {
         NoteAppPassword(u32),
         #[prost(uint32, tag = "4")]
         RemoveAppPassword(u32),
-        /// From feature level 11 on: the time of a login.
+        /// The time of a login.
         #[prost(uint64, tag = "5")]
         RecordLogin(u64),
-        /// From feature level 12 on.
         #[prost(message, tag = "6")]
         ChangeRules(super::RulesChange),
-        /// From feature level 16 on: the time of another use.
+        /// The time of another use.
         #[prost(uint64, tag = "7")]
         RecordUse(u64),
     }
@@ -3789,25 +3756,22 @@ pub struct Deliver {
     /// One per target mailbox.
     #[prost(message, repeated, tag = "1")]
     pub copies: ::prost::alloc::vec::Vec<Append>,
-    /// From feature level 6 on.
     #[prost(message, repeated, tag = "2")]
     pub memories: ::prost::alloc::vec::Vec<Memory>,
-    /// From feature level 6 on.
     #[prost(message, repeated, tag = "3")]
     pub outgoing: ::prost::alloc::vec::Vec<OutgoingMail>,
-    /// Bytes by which the message may exceed the quota, if the account is still below it. From feature level 6 on.
+    /// Bytes by which the message may exceed the quota, if the account is still below it.
     #[prost(uint64, tag = "20")]
     pub grace_bytes: u64,
-    /// Marks the message as a quota warning for this usage, in percent. From feature level 6 on.
+    /// Marks the message as a quota warning for this usage, in percent.
     #[prost(uint32, optional, tag = "21")]
     pub quota_warning: ::core::option::Option<u32>,
-    /// The message bypasses the quota. From feature level 6 on.
+    /// The message bypasses the quota.
     #[prost(bool, tag = "40")]
     pub beyond_quota: bool,
-    /// The script that has failed. From feature level 6 on.
+    /// The script that has failed.
     #[prost(message, optional, tag = "41")]
     pub failed_script: ::core::option::Option<FailedScript>,
-    /// From feature level 7 on.
     #[prost(message, repeated, tag = "60")]
     pub shared_copies: ::prost::alloc::vec::Vec<SharedCopy>,
 }
@@ -3889,13 +3853,13 @@ pub struct Copy {
     pub uids: ::core::option::Option<UidSet>,
     #[prost(string, tag = "3")]
     pub target: ::prost::alloc::string::String,
-    /// How far a copy into Trash may exceed the quota; unused in a move. From feature level 7 on.
+    /// How far a copy into Trash may exceed the quota; unused in a move.
     #[prost(uint64, tag = "65")]
     pub trash_allowance_bytes: u64,
-    /// The same in messages. From feature level 7 on.
+    /// The same in messages.
     #[prost(uint64, tag = "66")]
     pub trash_allowance_messages: u64,
-    /// Whether a missing message fails the command; unused in a move. Ignored below feature level 8.
+    /// Whether a missing message fails the command; unused in a move. Ignored in an entry without a policy.
     #[prost(bool, tag = "67")]
     pub requires_all: bool,
 }
@@ -4060,10 +4024,10 @@ pub struct InstallRows {
     pub last: bool,
     #[prost(message, repeated, tag = "6")]
     pub rows: ::prost::alloc::vec::Vec<CopiedRow>,
-    /// Set if the copy has only the rows that have changed, from feature level 15 on.
+    /// Set if the copy has only the rows that have changed.
     #[prost(message, optional, tag = "7")]
     pub amends: ::core::option::Option<Amendment>,
-    /// A first chunk is rejected if the same move has begun a copy with a higher ID. From feature level 16 on.
+    /// A first chunk is rejected if the same move has begun a copy with a higher ID.
     #[prost(bool, tag = "8")]
     pub is_ordered: bool,
 }
@@ -4101,10 +4065,10 @@ pub struct NewTransfer {
     pub to: ::prost::bytes::Bytes,
     #[prost(string, tag = "5")]
     pub target: ::prost::alloc::string::String,
-    /// The user on whose behalf the messages are sent, from feature level 4 on; absent for an administrator.
+    /// The user on whose behalf the messages are sent; absent for an administrator.
     #[prost(bytes = "bytes", optional, tag = "26")]
     pub sender: ::core::option::Option<::prost::bytes::Bytes>,
-    /// Whether a missing message fails a copy. Ignored below feature level 8.
+    /// Whether a missing message fails a copy. Ignored in an entry without a policy.
     #[prost(bool, tag = "27")]
     pub requires_all: bool,
 }
@@ -4135,7 +4099,7 @@ pub struct SettleTransfer {
     pub number: u64,
     #[prost(message, optional, tag = "2")]
     pub outcome: ::core::option::Option<TransferOutcome>,
-    /// Retains the moved messages as deleted mail. Written from feature level 12 on.
+    /// Retains the moved messages as deleted mail.
     #[prost(message, optional, tag = "3")]
     pub undelete: ::core::option::Option<KeepOriginals>,
 }
@@ -4161,7 +4125,7 @@ pub struct Annotate {
     /// The new special uses of the mailbox, if they change.
     #[prost(uint32, optional, tag = "4")]
     pub special_use: ::core::option::Option<u32>,
-    /// The new saved search of the mailbox, if it changes. From feature level 4 on.
+    /// The new saved search of the mailbox, if it changes.
     #[prost(message, optional, tag = "30")]
     pub search: ::core::option::Option<SearchChange>,
 }
@@ -4215,7 +4179,7 @@ pub struct SharingNotice {
     pub number: u64,
     #[prost(bool, tag = "3")]
     pub shares: bool,
-    /// The address of the other account, if this one is its member. From feature level 16 on.
+    /// The address of the other account, if this one is its member.
     #[prost(string, optional, tag = "4")]
     pub member_of: ::core::option::Option<::prost::alloc::string::String>,
 }
@@ -4271,7 +4235,7 @@ pub struct Gathered {
     pub sources: ::prost::alloc::vec::Vec<u32>,
     #[prost(message, repeated, tag = "6")]
     pub found: ::prost::alloc::vec::Vec<FoundMessages>,
-    /// Parser version that evaluated the search for all messages; 0 for an incremental update. From feature level 7 on.
+    /// Parser version that evaluated the search for all messages; 0 for an incremental update.
     #[prost(uint32, tag = "65")]
     pub parser_version: u32,
 }
@@ -4414,10 +4378,8 @@ pub mod import_command {
         Changes(super::ImportedChanges),
         #[prost(message, tag = "4")]
         Script(super::ImportedScript),
-        /// From feature level 7 on.
         #[prost(message, tag = "40")]
         Tracked(super::TrackedImport),
-        /// From feature level 13 on.
         #[prost(message, tag = "41")]
         WithheldScript(super::ImportedScript),
     }
@@ -4542,7 +4504,7 @@ pub struct ImportedMessage {
     pub saved: ::core::option::Option<u64>,
     #[prost(message, optional, tag = "4")]
     pub uidl: ::core::option::Option<Uidl>,
-    /// Of a restored message, from feature level 14 on.
+    /// Of a restored message.
     #[prost(bytes = "bytes", optional, tag = "5")]
     pub joined_thread: ::core::option::Option<::prost::bytes::Bytes>,
 }
@@ -4641,7 +4603,6 @@ pub enum FlagOperation {
     Replace = 1,
     Add = 2,
     Remove = 3,
-    /// From feature level 4 on.
     ReplaceWithin = 24,
 }
 impl FlagOperation {
@@ -4730,7 +4691,7 @@ pub struct CountersRow {
     /// Length of the outgoing queue.
     #[prost(uint32, tag = "62")]
     pub outgoing: u32,
-    /// When a hold on it last ended. From feature level 12 on.
+    /// When a hold on it last ended.
     #[prost(uint64, optional, tag = "92")]
     pub outgoing_released: ::core::option::Option<u64>,
     /// The quota usage up to which the owner has been warned, in percent.
@@ -4780,13 +4741,13 @@ pub struct ProfileRow {
     /// Absent unless the account was created from a backup.
     #[prost(message, optional, tag = "241")]
     pub restoration: ::core::option::Option<Restoration>,
-    /// Absent unless it was ever given its domain's policy. From feature level 9 on.
+    /// Absent unless it was ever given its domain's policy.
     #[prost(message, optional, tag = "260")]
     pub domain_policy: ::core::option::Option<DomainPolicy>,
-    /// The bits of `AccountMarks`. From feature level 11 on.
+    /// The bits of `AccountMarks`.
     #[prost(uint32, tag = "280")]
     pub marks: u32,
-    /// The other address of an unfinished rename. From feature level 11 on.
+    /// The other address of an unfinished rename.
     #[prost(string, optional, tag = "281")]
     pub unsettled_address: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(uint64, tag = "300")]
@@ -4804,7 +4765,7 @@ pub struct DomainRow {
     pub domain: ::core::option::Option<Domain>,
     #[prost(uint64, tag = "2")]
     pub index: u64,
-    /// The attempt that created it, if any. From feature level 11 on.
+    /// The attempt that created it, if any.
     #[prost(fixed64, optional, tag = "3")]
     pub creation: ::core::option::Option<u64>,
 }
@@ -4818,11 +4779,10 @@ pub struct MemberRow {
     pub changed: u64,
     #[prost(bool, tag = "3")]
     pub team: bool,
-    /// From feature level 14 on.
     #[prost(string, optional, tag = "4")]
     pub name: ::core::option::Option<::prost::alloc::string::String>,
 }
-/// The head of a domain's index of addresses, from feature level 14 on.
+/// The head of a domain's index of addresses.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AddressIndexRow {
     #[prost(uint64, tag = "1")]
@@ -5140,7 +5100,7 @@ pub struct LastLoginRow {
     /// 0 if no login is recorded.
     #[prost(uint64, tag = "1")]
     pub time: u64,
-    /// The last use other than a login of the owner. From feature level 16 on.
+    /// The last use other than a login of the owner.
     #[prost(uint64, optional, tag = "2")]
     pub used: ::core::option::Option<u64>,
 }

@@ -481,7 +481,6 @@ pub struct MailSelection {
     /// Also the mailboxes below `mailbox`. Only for one account.
     #[prost(bool, tag = "9")]
     pub includes_subfolders: bool,
-    /// The following conditions need feature level 16.
     /// Only messages from one of these senders, each exactly the `address` of a `RemovalSender`. Empty for any sender.
     #[prost(string, repeated, tag = "10")]
     pub exact_senders: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,

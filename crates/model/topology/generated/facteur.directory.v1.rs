@@ -27,25 +27,23 @@ pub struct Directory {
     /// Names of removed storage nodes, which may not join.
     #[prost(string, repeated, tag = "11")]
     pub kept_out: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Whether some passwords have no SCRAM verifier. From feature level 8 on.
+    /// Whether some passwords have no SCRAM verifier.
     #[prost(bool, tag = "12")]
     pub lacks_scram: bool,
     /// The feature level at bootstrap; 0 if that was below 9.
     #[prost(uint32, tag = "13")]
     pub founding_level: u32,
-    /// Whether every account is in the index of its domain. From feature level 9 on.
+    /// Whether every account is in the index of its domain.
     #[prost(bool, tag = "14")]
     pub has_domain_index: bool,
-    /// From feature level 10 on.
     #[prost(message, repeated, tag = "15")]
     pub api_tokens: ::prost::alloc::vec::Vec<ApiToken>,
-    /// From feature level 11 on.
     #[prost(message, optional, tag = "16")]
     pub bucket_claim: ::core::option::Option<BucketClaim>,
-    /// Whether the aliases and removed accounts from before feature level 11 are indexed by domain.
+    /// Whether all aliases and removed accounts are indexed by domain, including those that are older than the index.
     #[prost(bool, tag = "17")]
     pub has_domain_links: bool,
-    /// The number of the last recovery, and whether the nodes have stopped for one. From feature level 12 on.
+    /// The number of the last recovery, and whether the nodes have stopped for one.
     #[prost(uint64, tag = "18")]
     pub takeover: u64,
     #[prost(bool, tag = "19")]
@@ -53,13 +51,11 @@ pub struct Directory {
     /// Slot moves in progress.
     #[prost(message, repeated, tag = "20")]
     pub moves: ::prost::alloc::vec::Vec<SlotMove>,
-    /// Absent for one site with the default name. From feature level 12 on.
+    /// Absent for one site with the default name.
     #[prost(message, optional, tag = "21")]
     pub sites: ::core::option::Option<Sites>,
-    /// From feature level 13 on.
     #[prost(message, optional, tag = "22")]
     pub backup: ::core::option::Option<BackupState>,
-    /// From feature level 14 on.
     #[prost(message, optional, tag = "23")]
     pub layout: ::core::option::Option<LayoutState>,
     /// Since when a cluster that was upgraded to feature level 16 records the use of accounts.
@@ -109,7 +105,7 @@ pub struct Sites {
     /// The salvage_since of an earlier takeover that was unfinished at the last one.
     #[prost(uint64, optional, tag = "14")]
     pub earlier_salvage_since: ::core::option::Option<u64>,
-    /// The last takeover keeps the UIDVALIDITY of mailboxes. From feature level 16 on.
+    /// The last takeover keeps the UIDVALIDITY of mailboxes.
     #[prost(bool, tag = "15")]
     pub keeps_caches: bool,
 }
@@ -250,22 +246,18 @@ pub mod command {
         OutliveOthers(u64),
         #[prost(bool, tag = "13")]
         Begin(bool),
-        /// Written from feature level 5 on.
         #[prost(string, tag = "14")]
         LetIn(::prost::alloc::string::String),
-        /// Written from feature level 8 on.
         #[prost(bool, tag = "15")]
         SetLacksScram(bool),
-        /// Written from feature level 9 on.
         #[prost(bool, tag = "16")]
         MarkDomainsIndexed(bool),
-        /// Written from feature level 10 on.
         #[prost(message, tag = "17")]
         AddApiToken(super::ApiToken),
-        /// The token's name. Written from feature level 10 on.
+        /// The token's name.
         #[prost(string, tag = "18")]
         RevokeApiToken(::prost::alloc::string::String),
-        /// The domain that all tokens lose. Written from feature level 11 on.
+        /// The domain that all tokens lose.
         #[prost(string, tag = "19")]
         RevokeDomain(::prost::alloc::string::String),
         #[prost(message, tag = "20")]
@@ -278,20 +270,18 @@ pub mod command {
         CloseSlotMove(u64),
         #[prost(message, tag = "24")]
         FoundGroup(super::FoundGroup),
-        /// Issues one token. Written from feature level 11 on.
+        /// Issues one token.
         #[prost(message, tag = "25")]
         RenewBucketClaim(super::BucketClaim),
-        /// Written from feature level 11 on.
         #[prost(message, tag = "26")]
         Recall(super::RecallStep),
-        /// Declares this node lost without blocking its name. Written from feature level 11 on.
+        /// Declares this node lost without blocking its name.
         #[prost(uint64, tag = "27")]
         ReplaceDisk(u64),
         #[prost(bool, tag = "28")]
         MarkDomainsLinked(bool),
         #[prost(message, tag = "29")]
         IssueApiToken(super::IssuedToken),
-        /// Written from feature level 12 on.
         #[prost(uint64, tag = "30")]
         TakeOver(u64),
         #[prost(bool, tag = "31")]
@@ -302,13 +292,10 @@ pub mod command {
         ChangeStandbys(super::StandbyChange),
         #[prost(message, tag = "34")]
         Reconcile(super::ReconciliationStep),
-        /// Written from feature level 13 on.
         #[prost(message, tag = "35")]
         Backup(super::BackupStep),
-        /// From feature level 14 on.
         #[prost(message, tag = "36")]
         Layout(super::LayoutStep),
-        /// From feature level 16 on.
         #[prost(uint64, tag = "37")]
         WatchUse(u64),
     }
@@ -430,7 +417,7 @@ pub struct Announcement {
     pub feature_level_max: u32,
     #[prost(string, tag = "6")]
     pub version: ::prost::alloc::string::String,
-    /// The node's previous id; absent for a new node. Written from feature level 3 on.
+    /// The node's previous id; absent for a new node.
     #[prost(uint64, optional, tag = "7")]
     pub returning: ::core::option::Option<u64>,
     /// Ignored below feature level 12.
@@ -650,7 +637,6 @@ pub mod backup_step {
         ForgetPredecessor(bool),
         #[prost(uint64, tag = "20")]
         HoldRestoredMail(u64),
-        /// From feature level 16 on.
         #[prost(bytes, tag = "21")]
         ReplacePredecessor(::prost::bytes::Bytes),
     }
