@@ -24,7 +24,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// This node's membership in its cluster.
 #[derive(Clone)]
 pub struct Membership {
-    /// Its replicas.
+    /// The node's replicas.
     pub replicas: Replicas,
     /// The mail service on top of the replicas.
     pub node: Node,

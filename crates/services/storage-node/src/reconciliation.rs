@@ -145,8 +145,10 @@ impl Membership {
 
     /// Gives an account its address once the other holder has given it up, and forgets the conflicts that have ended.
     async fn follow_duplicates(self: Arc<Self>) -> Round {
-        let known = self.replicas.known_topology();
-        let Some(topology) = known.filter(|_| self.replicas.leads_topology()) else {
+        if !self.replicas.leads_topology() {
+            return Ok(DUPLICATES_INTERVAL);
+        }
+        let Some(topology) = self.replicas.known_topology() else {
             return Ok(DUPLICATES_INTERVAL);
         };
         let left = &topology.sites.reconciliation;
@@ -186,8 +188,10 @@ impl Membership {
         let store = &self.node.store;
         let marks = store.read_account(account, |rows| {
             let is_shared = !(read::all_grants(rows)?.is_empty() && read::members(rows)?.is_empty());
-            let shared = read::account(rows)?.filter(|_| is_shared);
-            Ok(shared.map(|shared| shared.marks).unwrap_or_default())
+            Ok(match read::account(rows)? {
+                Some(account) if is_shared => account.marks,
+                Some(_) | None => Default::default(),
+            })
         });
         let marks = marks.await?;
         let outcome = if marks.has(AccountMarks::NEEDS_RENUMBERING) {

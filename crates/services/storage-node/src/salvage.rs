@@ -25,14 +25,14 @@ const CHUNK_BYTES: u32 = 1024 * 1024;
 pub struct StoredMailbox {
     /// The mailbox.
     pub mailbox: Mailbox,
-    /// Its messages, ascending by UID.
+    /// The mailbox's messages, ascending by UID.
     pub messages: Vec<(MessageRecord, MessageState)>,
 }
 
 /// An accepted message that waits in an account's queue, and may be in no mailbox.
 #[derive(Clone, Debug)]
 pub struct QueuedMessage {
-    /// Its number in the account.
+    /// The message's number in the account.
     pub number: u64,
     /// When it was queued.
     pub created: Timestamp,

@@ -79,7 +79,10 @@ fn of_delivery(
             ..Kind::Delivered.into()
         });
         let recipients = delivery.outgoing.iter().map(|mail| mail.recipients.len() as u64).sum();
-        items.extend(stored.chain((recipients > 0).then(|| Item { count: recipients, ..Kind::Sent.into() })));
+        items.extend(stored);
+        if recipients > 0 {
+            items.push(Item { count: recipients, ..Kind::Sent.into() });
+        }
     }
     // The cause is left out, because it can quote the message.
     items.extend(delivery.failed_script.iter().map(|failed| Item {
