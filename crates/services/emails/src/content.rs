@@ -80,7 +80,7 @@ impl EmailService {
                 Ok((*id, derive(*id, &SummaryRef::parse(&summary).map_err(|_| DAMAGED)?)))
             });
             // Every missing body is noted before the first error is returned.
-            derived.into_iter().collect::<Vec<_>>().into_iter().collect::<Result<Vec<_>, StoreError>>()
+            derived.collect::<Vec<_>>().into_iter().collect::<Result<Vec<_>, StoreError>>()
         };
         let owner = self.store.owner(account);
         let steps = self.store.scan(owner, ScanKind::Headers, listed, step).all().await?;
@@ -184,7 +184,6 @@ impl EmailService {
                 wanted[range]
                     .iter()
                     .map(|message| summary(content, message.blob))
-                    .into_iter()
                     .collect::<Vec<_>>()
                     .into_iter()
                     .collect::<Result<Vec<_>, _>>()
