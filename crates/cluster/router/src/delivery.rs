@@ -71,7 +71,10 @@ impl Router {
 
 /// Logs why mail is deferred. The reply to the MTA has only a support code, by which the operator finds this line.
 pub fn log_outage(error: &StoreError) {
-    if matches!(error, StoreError::Unavailable(_) | StoreError::OutcomeUnknown) {
+    if matches!(
+        error,
+        StoreError::Unavailable(_) | StoreError::SourceUnavailable(_) | StoreError::OutcomeUnknown
+    ) {
         tracing::info!(%error, "deferring mail");
     }
 }
