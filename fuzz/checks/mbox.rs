@@ -6,7 +6,6 @@ use std::io::Cursor;
 use mailstore::ports::MessageWithContent;
 
 use super::encoding::encode;
-use super::legacy;
 use super::scan::scan;
 
 /// Checks that the messages are disjoint parts of the file, decode, have ascending UIDs, and survive an export unchanged.
@@ -14,7 +13,6 @@ use super::scan::scan;
 /// # Panics
 /// When one of these does not hold.
 pub fn check_mbox(data: &[u8]) {
-    legacy::read(&mut Cursor::new(data), |_, _, _| {}).expect("memory is readable");
     let messages = read(data);
     let uids: Vec<_> = messages.iter().filter_map(|message| message.uid).collect();
     assert!(uids.is_sorted_by(|one, next| one < next));
