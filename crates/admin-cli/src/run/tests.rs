@@ -230,11 +230,12 @@ async fn run_on(cluster: &FakeCluster, command: &str) -> String {
 
 #[tokio::test(start_paused = true)]
 async fn leadership_transfer_that_does_not_last_fails() {
-    let cluster = FakeCluster::default();
-    run_on(&cluster, "node drain node-2 --force").await;
-    let text = run_on(&cluster, "group transfer-leader 1 --to node-2").await;
+    let mut cluster = FakeCluster::default();
+    run_on(&cluster, "layout apply --yes").await;
+    cluster.ignores_transfers = true;
+    let text = run_on(&cluster, "group transfer-leader 1 --to node-4").await;
     assert!(
-        text.contains("node-2 did not become the leader of group 1") && text.ends_with("[75]\n"),
+        text.contains("node-4 did not become the leader of group 1") && text.ends_with("[75]\n"),
         "{text}"
     );
 }

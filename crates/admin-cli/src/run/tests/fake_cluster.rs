@@ -33,6 +33,8 @@ pub(super) struct FakeCluster {
     pub(super) fault: Option<Fault>,
     /// Whether the replies to changes of a node are lost.
     pub(super) loses_replies: bool,
+    /// Whether leadership stays where it is after a transfer.
+    pub(super) ignores_transfers: bool,
     observed: Mutex<NodeLiveness>,
 }
 
@@ -108,6 +110,7 @@ impl Default for FakeCluster {
             leaders: Mutex::new((0..=3).map(|id| (GroupId(id), NodeId(1))).collect()),
             fault: None,
             loses_replies: false,
+            ignores_transfers: false,
             observed: Mutex::default(),
         }
     }
@@ -198,6 +201,8 @@ impl FakeCluster {
             let state = known.nodes.get(leader).map(|node| node.state);
             if !matches!(state, Some(NodeState::Active | NodeState::Cordoned)) {
                 *leader = groups[id].replicas[&preferred[id]];
+            } else if groups[id].on(*leader).is_none() {
+                *leader = *groups[id].replicas.values().find(|node| **node != SILENT).expect("a voter");
             }
         }
     }
@@ -249,7 +254,7 @@ impl ClusterService for FakeCluster {
                     last_index: Some(42),
                     committed_index: Some(41),
                     applied_index: Some(41),
-                    missing_blobs: added.then_some(5),
+                    missing_blobs: if added { Some(5) } else { (group != GroupId(0)).then_some(0) },
                     content_bytes: Some(if added { CONTENT_BYTES / 2 } else { CONTENT_BYTES }),
                 }
             });
@@ -290,7 +295,9 @@ impl ClusterService for FakeCluster {
     }
 
     async fn transfer_leader(&self, group: GroupId, node: NodeId) -> Result<(), StoreError> {
-        lock(&self.leaders).insert(group, node);
+        if !self.ignores_transfers {
+            lock(&self.leaders).insert(group, node);
+        }
         Ok(())
     }
 }
