@@ -144,8 +144,9 @@ impl StoredContent {
         let key = store_blob(blob);
         let read = || store.summary(store_group(group), &key);
         // The summary of an offloaded message is with its pack, not here.
-        let stored =
-            self.inner.reads.measure_lookup(ReadKind::Summary, read, |found| matches!(found, Ok(None)));
+        let stored = self.inner.reads.measure_lookup(ReadKind::Summary, read, |found| {
+            matches!(found, Err(blobstore::Error::NotFound { .. }))
+        });
         let outdated = match stored {
             Ok(Some(summary)) if purpose.is_served_by(&summary) => return Ok(summary),
             Ok(other) => other.filter(|summary| SummaryRef::parse(&summary.bytes).is_ok()),
