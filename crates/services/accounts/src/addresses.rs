@@ -27,6 +27,8 @@ use mailstore::{AccountId, Rejection, Reply, StoreError};
 
 use crate::AccountRouter;
 
+/// How often a reconciliation starts, if concurrent ones keep interrupting it.
+const RECONCILE_ATTEMPTS_MAX: u32 = 3;
 /// The MODSEQ of a newly created account.
 const NEW: ModSeq = ModSeq(1);
 
@@ -378,6 +380,20 @@ impl AccountRouter {
     /// # Errors
     /// When a group is unavailable, or another account owns this account's address. No address is released in that case.
     pub async fn reconcile(&self, record: &AddressRecord) -> Result<(), StoreError> {
+        let mut attempts = 1;
+        loop {
+            match Box::pin(self.reconcile_once(record)).await {
+                // A concurrent reconciliation has released an address between its reservation and its activation. Only the
+                // account knows which of the two was right.
+                Err(StoreError::Rejected(Rejection::NoSuchAddress)) if attempts < RECONCILE_ATTEMPTS_MAX => {
+                    attempts += 1
+                }
+                reconciled => return reconciled,
+            }
+        }
+    }
+
+    async fn reconcile_once(&self, record: &AddressRecord) -> Result<(), StoreError> {
         let address = &record.address;
         let account = record.account;
         if let Some(info) = self.record_owner(record).await? {
