@@ -276,7 +276,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn jobs_do_not_pause_while_users_are_served_quickly() {
-        assert_eq!(shares(SLOW_READ / 2, STEP, &DiskJob::ALL).await, [100; 8]);
+        assert_eq!(shares(SLOW_READ / 2, STEP, &DiskJob::ALL).await, [100; DiskJob::ALL.len()]);
     }
 
     #[tokio::test(start_paused = true)]
