@@ -48,11 +48,12 @@ fn build(root: &Path, revision: &str) -> Result<PathBuf> {
         run::run(root, "git", &["clone", "--quiet", "--no-checkout", ".", &folder])?;
     }
     run::run(&source, "git", &["checkout", "--quiet", commit.trim()])?;
-    let build = ["build", "--bin", "facteur", "--no-default-features"];
+    // The revision names its own toolchain, which rustup has overridden for this process.
+    let build = ["--unset=RUSTUP_TOOLCHAIN", "cargo", "build", "--bin", "facteur", "--no-default-features"];
     let built = directory.join("target");
     run::run_with(
         &source,
-        "cargo",
+        "env",
         &build,
         &[("CARGO_TARGET_DIR", &built.to_string_lossy()), ("CARGO_INCREMENTAL", "0")],
     )?;
