@@ -29,6 +29,8 @@
 //! A shape, such as `Self { id, usage: Usage { bytes, messages } }`, is both the pattern that binds the listed values and the
 //! expression that builds the type from them. Most rows need none.
 
+#![deny(missing_docs)]
+
 mod formats;
 mod tables;
 #[cfg(test)]
