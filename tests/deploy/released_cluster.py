@@ -41,6 +41,7 @@ class Cluster:
         self.root = root
         self.ports = {node: {name: free_port() for name in ["rpc", "imaps", "lmtp", "metrics"]} for node in NODES}
         self.settings: dict[str, Any] = {}
+        self.node_settings: dict[int, dict[str, Any]] = {node: {} for node in NODES}
         self.programs = dict.fromkeys(NODES, facteur)
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
         subprocess.run([facteur, "pki", "init", "--directory", root / "tls"], check=True)
@@ -61,7 +62,8 @@ class Cluster:
             "storage.wal_segment_bytes": "1MiB",
             "server.shutdown_delay": "0s",
         }
-        assignments = (word for item in (settings | self.settings).items() for word in ("--set", "{}={}".format(*item)))
+        settings |= self.settings | self.node_settings[node]
+        assignments = (word for item in settings.items() for word in ("--set", "{}={}".format(*item)))
         return ["--data-dir", self.root / f"node-{node}", *assignments]
 
     def start(self, *nodes: int, program: Path | None = None) -> None:

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 from released_cluster import NODES, Cluster, until
-from test_released import ANNA, FLOOR, check_mail, extract, login
+from test_released import ANNA, FLOOR, PASSWORDS, check_mail, extract, login
 
 LEVEL = 15
 
@@ -131,9 +131,33 @@ def test_first_new_node_among_older_ones_follows_and_can_be_rolled_back(facteur:
         await_hold(cluster, 1, "node-2, node-3")
         check_delivery(cluster, 2, "beside")
         (first, *_) = json.loads(cluster.run(1, "cluster", "members", "-o", "json"))
-        assert (first["name"], first["leads"], cluster.level(1)) == ("node-1", 0, LEVEL)
+        assert (first["node"], first["leads"], cluster.level(1)) == ("node-1", 0, LEVEL)
         cluster.stop(1)
         cluster.start(1, program=older)
         cluster.await_readiness(*NODES)
         cluster.stop(2)
         check_delivery(cluster, 1, "afterwards")
+
+
+@pytest.mark.old_programs
+def test_second_site_takes_over_below_the_floor(facteur: Path, tmp_path: Path) -> None:
+    cluster = Cluster(Path(os.environ["FACTEUR_BEFORE_LAST_BINARY"]), tmp_path)
+    first = f"127.0.0.1:{cluster.ports[1]['rpc']}"
+    cluster.node_settings[1] = {"cluster.site": "north", "cluster.nodes": f"1={first}"}
+    cluster.node_settings[2] = {"cluster.site": "south", "cluster.nodes": "", "cluster.seeds": first}
+    with cluster.running(1):
+        cluster.await_readiness(1)
+        cluster.run(1, "account", "add", ANNA, "--hash", "{PLAIN}" + PASSWORDS[ANNA])
+        check_delivery(cluster, 1, "before")
+        cluster.start(2)
+        cluster.await_readiness(2)
+        cluster.run(1, "site", "add", "south")
+        cluster.stop(1)
+        cluster.stop(2)
+        cluster.start(2, program=facteur)
+        until("the takeover", lambda: cluster.attempt(2, "site", "takeover", "south", "--yes").returncode == 0)
+        cluster.await_readiness(2)
+        assert cluster.level(2) == FLOOR
+        check_delivery(cluster, 2, "afterwards")
+        with login(cluster.ports[2]["imaps"], ANNA) as client:
+            assert client.select("INBOX", readonly=True)[1] == [b"2"]

@@ -21,7 +21,7 @@ pub(crate) mod tables;
 mod tokens;
 
 use crate::kubernetes::Workstation;
-use crate::problem::Problem;
+use crate::problem::{Check, Problem};
 use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
@@ -65,6 +65,10 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     // After the jobs, because these explain the failure of none.
     problems.extend(backups::unsaved_groups(cluster));
     problems.extend(tokens::overdue(cluster));
+    if cluster.state.topology.below_floor().is_some() {
+        // No node has looked at its backup yet.
+        problems.retain(|problem| problem.check != Check::Backups);
+    }
     if let Some(workstation) = Workstation::of(cluster) {
         problems.iter_mut().for_each(|problem| workstation.adapt(&mut problem.fix));
     }

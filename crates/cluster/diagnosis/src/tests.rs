@@ -190,7 +190,13 @@ fn node_that_holds_the_cluster_below_the_floor_is_named() {
     let diagnosis = after(|state, _| {
         state.topology.feature_level = FeatureLevel(15);
         state.topology.nodes.get_mut(&NodeId(3)).expect("a node").feature_level_max = FeatureLevel(15);
+        third(state).backup = Some(BackupHealth {
+            is_configured: true,
+            problem: Some("the destination has not been checked yet".to_owned()),
+            ..BackupHealth::default()
+        });
     });
+    assert_eq!(diagnosis.check_state(Check::Backups), CheckState::Unknown);
     let text = "this version serves no mail below feature level 16, and the cluster is at level 15, held back by node-3";
     check(&diagnosis, &[(text, "facteur cluster members")]);
 }

@@ -107,6 +107,7 @@ impl Diagnosis {
             Check::Load => (checks::load::is_reported(self), false),
             Check::Zones => (nodes.any(|node| !node.zone.is_empty()), true),
             Check::Site => (self.state.topology.sites.standby.is_some(), true),
+            Check::Backups if self.state.topology.below_floor().is_some() => (false, false),
             Check::Backups => (backups.any(|backup| backup.is_configured), has_reports),
             Check::Restart
             | Check::TokenIssuer

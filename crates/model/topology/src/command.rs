@@ -123,8 +123,8 @@ pub enum Command {
 /// What the leader of the topology must know about a command before it proposes that.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Properties {
-    /// The feature level from which it may be proposed. Below the floor, that is only what removes a dead node or site, or fences
-    /// outdated data.
+    /// The feature level from which it may be proposed. Below the floor, that is only what removes a dead node or site, takes over
+    /// from one, or fences outdated data.
     pub level: FeatureLevel,
     /// How the command is treated if another process submits it.
     pub admission: Admission,
@@ -169,6 +169,7 @@ impl Command {
             | Self::MarkGroupInitialized(_)
             | Self::ForceSingleNode(_) => (ANY, Internal),
             Self::MarkRolledBack => (FeatureLevel::TAKEOVERS, Direct),
+            Self::TakeOver(_) => (FeatureLevel::TAKEOVERS, Internal),
             Self::ChangeSites(SiteChange::Remove(_) | SiteChange::Finish(_)) => {
                 (FeatureLevel::SECOND_SITE, Checked)
             }
@@ -195,7 +196,6 @@ impl Command {
             Self::FinishSlotMove(_)
             | Self::CloseSlotMove(_)
             | Self::RenewBucketClaim { .. }
-            | Self::TakeOver(_)
             | Self::ChangeStandbys(_, StandbyChange::MarkFilled(_) | StandbyChange::Promote)
             | Self::Layout(
                 LayoutStep::PreferLeader(..)

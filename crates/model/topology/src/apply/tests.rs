@@ -212,6 +212,18 @@ fn nodes_hold_a_cluster_below_the_floor_until_they_are_upgraded_or_lost() {
 }
 
 #[test]
+fn the_ways_out_of_an_outage_are_open_below_the_floor() {
+    for command in [
+        Command::SetNodeState(NodeId(3), NodeState::Lost),
+        Command::ChangeSites(crate::SiteChange::Remove("south".to_owned())),
+        Command::TakeOver(mailstore::Takeover(1)),
+        Command::RaiseFeatureLevel(FeatureLevel::FLOOR),
+    ] {
+        assert!(command.properties().level <= FeatureLevel::SECOND_SITE, "{command:?}");
+    }
+}
+
+#[test]
 fn feature_level_is_monotonic_and_supported_by_all() {
     let mut topology = bootstrapped(4);
     let newest = FeatureLevel::NEWEST.0;
