@@ -45,7 +45,7 @@ STOLEN_PASSWORD = "mine again at last"
 # The account that has scheduled a message. Only its submission is in `expected.json`.
 LATER = "later@example.org"
 LATER_PASSWORD = "send it next year"
-# The account with members, which has no password. Only a digest of its message is in `expected.json`.
+# The account with members, which has no password. Only a digest of its listing is in `expected.json`.
 DESK = "desk@example.org"
 FLOOR = 16
 STATUS = "(MESSAGES UIDNEXT UIDVALIDITY UNSEEN HIGHESTMODSEQ SIZE MAILBOXID)"
@@ -213,8 +213,8 @@ def check_members(server: Server, expected: dict[str, Any]) -> None:
     for member in expected["members"]["list"]:
         with login(server.port, member["address"]) as client:
             assert client.select(f'"Other Users/{DESK}/INBOX"', readonly=True)[1] == [b"1"]
-            flags, *_, digest = message(client, "1")
-            assert "\\Answered" in flags and digest == expected["members"]["mail"]
+            listing = client.uid("FETCH", "1:*", "(FLAGS ENVELOPE)")[1]
+            assert hashlib.sha256(repr(listing).encode()).hexdigest() == expected["members"]["mail"]
 
 
 def envelopes_digest(server: Server, mailbox: str) -> str:
