@@ -80,6 +80,8 @@ async fn threefold_load_is_shed_and_established_sessions_go_on() {
     let server = populated().await;
     let mut established = server.selected().await;
     server.replicas.set_call_time(CALL_TIME);
+    // A user's first check fills the caches that most checks of the load find.
+    assert!(check_mail(Arc::clone(&server), 0).await);
     let began = tokio::time::Instant::now();
     assert!(check_mail(Arc::clone(&server), 0).await);
     let check_time = began.elapsed();
