@@ -21,9 +21,10 @@ impl Replicas {
         self.inner.formats.level() >= level || self.inner.is_alone.load(Ordering::Relaxed)
     }
 
-    /// Fails below the floor, with an error that makes the router try another node.
+    /// Fails below the floor, with an error that makes the router try another node. A takeover is exempt: it runs before the node
+    /// serves, and its entries are those that every version with a second site applies alike.
     pub(super) fn check_floor(&self) -> Result<(), StoreError> {
-        if self.all_nodes_support(FeatureLevel::FLOOR) {
+        if self.all_nodes_support(FeatureLevel::FLOOR) || self.is_taking_over() {
             Ok(())
         } else if self.is_below_floor() {
             Err(StoreError::unavailable("this node serves no mail until all storage nodes are upgraded"))

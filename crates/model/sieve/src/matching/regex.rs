@@ -1,7 +1,7 @@
 //! `:regex`: POSIX extended regular expressions, plus the PCRE features that need no backtracking.
 //!
 //! Existing scripts use both. Matching takes linear time; features that would prevent this are rejected with a
-//! diagnostic. `docs/reference/sieve.md` describes the dialect.
+//! diagnostic. `docs/operate/sieve.md` describes the dialect.
 
 use regex_automata::meta::{BuildError, Regex};
 use regex_automata::util::syntax;
