@@ -33,7 +33,7 @@ seeds! {
     wrong_clocks_1_to_5: cluster::check_script(Script::WrongClocks, 1..6);
     replicas_move_1_to_5: cluster::check_replicas(1..6);
     offloading_meets_slot_moves: cluster::check_offloading(Moves::ReplicasAndSlots, "--slots", &[0]);
-    offloading_meets_operators: cluster::check_offloading(Moves::Everything, "--operators", &[6]);
+    offloading_meets_operators: cluster::check_offloading(Moves::Everything, "--operators", &[5]);
     queues_meet_slot_moves: cluster::check_queues(Moves::ReplicasAndSlots, "--slots", &[1]);
     sites_0_to_3: (0..4).for_each(|seed| cluster::check_sites(seed, false, false));
     finds_change_abandoned_after_promotion: mutations::check_change_abandoned_after_promotion();

@@ -110,7 +110,7 @@ fn offloading_meets_slot_moves() {
 
 #[test]
 fn offloading_meets_operators() {
-    check_offloading(Moves::Everything, "--operators", &[4]);
+    check_offloading(Moves::Everything, "--operators", &[3]);
 }
 
 /// Checks seeds with a faulty webhook receiver and a team address.
