@@ -927,6 +927,9 @@ pub struct QueuedMail {
     /// Whether it waits for a time that its sender has chosen.
     #[prost(bool, tag = "10")]
     pub is_scheduled: bool,
+    /// Whether the account has written it: a submission, a reply or a notification. A purge discards such mail.
+    #[prost(bool, tag = "11")]
+    pub is_own: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QueueRetryRequest {

@@ -1942,6 +1942,12 @@ pub struct ProcessReport {
     /// Its memory budget; 0 from an earlier version.
     #[prost(uint64, tag = "33")]
     pub memory_budget_bytes: u64,
+    /// The first team addresses of its groups that keep messages, which nobody can open.
+    #[prost(string, repeated, tag = "34")]
+    pub teams_with_mail: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The first accounts of its groups whose script, vacation reply or targets need the smarthost that it lacks.
+    #[prost(string, repeated, tag = "35")]
+    pub blocked_senders: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// How far a node's scrub of the message bodies is.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -49,6 +49,10 @@ pub struct ProcessReport {
     pub leftover_domains: Vec<String>,
     /// The first team addresses and forwards of the node's groups with targets that stand for nobody, as `OWNER: TARGET`.
     pub orphaned_targets: Vec<String>,
+    /// The first team addresses of the node's groups that keep messages, which nobody can open.
+    pub teams_with_mail: Vec<String>,
+    /// The first accounts of the node's groups whose script, vacation reply or targets need the smarthost that the node lacks.
+    pub blocked_senders: Vec<String>,
     /// The external services that the process is configured to use.
     pub services: Vec<ServiceReport>,
     /// The state of offloading; `None` unless the process is a storage node with a bucket for old mail.
@@ -242,7 +246,7 @@ messages! {
         disk_free_bytes, last_backup, services, leftover_domains, offload, settings_file, settings, metrics, absences,
         foreign_callers, waits, orphaned_targets, namespace, clock_offset_seconds, broken_links, rejected_certificate, queued_mail,
         failing_jobs, full_directory, keeps_old_tables, sled_table_bytes,
-        saved_groups, unsaved_groups, scrub, memory_budget_bytes,
+        teams_with_mail, blocked_senders, saved_groups, unsaved_groups, scrub, memory_budget_bytes,
     };
     ScrubReport => ScrubReport { verified_bytes, remaining_bytes, finished_seconds };
     FailingJob => FailingJob { name, failing_for => failing_seconds as Seconds, error };

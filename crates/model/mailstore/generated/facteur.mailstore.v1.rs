@@ -2233,6 +2233,8 @@ pub struct QueuedMail {
     pub answer: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(bool, tag = "10")]
     pub is_scheduled: bool,
+    #[prost(bool, tag = "11")]
+    pub is_own: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TeamCopy {

@@ -128,6 +128,9 @@ pub struct Attribution {
     /// For the leader only; no entry has it.
     #[prost(message, optional, tag = "6")]
     pub notice_style: ::core::option::Option<NoticeStyle>,
+    /// For the leader only: an administrator activates a script, which is checked as for its owner. Imports and restores are not.
+    #[prost(bool, tag = "7")]
+    pub checks_script: bool,
 }
 /// How to word a notice that a request causes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

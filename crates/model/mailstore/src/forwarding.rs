@@ -142,7 +142,9 @@ pub enum ForwardingError {
     #[error("this is an account, not a team address")]
     NotTeam,
     /// The mail could not be sent.
-    #[error("forwards, vacation replies and external targets need `submission.smarthost`, which is not set")]
+    #[error(
+        "forwards, vacation replies, scripts that send mail and external targets need `submission.smarthost`, which is not set"
+    )]
     NoSmarthost,
     /// The site forbids it.
     #[error("the site allows no forwards (`sieve.redirects_max` is 0)")]

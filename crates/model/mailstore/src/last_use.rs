@@ -1,6 +1,6 @@
 //! The time of an account's last use, and the accounts that are unused.
 //!
-//! A use is a login, also that of a master user, an open session, or an access by another user.
+//! A use is a login, also that of a master user, an open session, an access by another user, or a message that its script redirects.
 
 use std::time::Duration;
 
@@ -58,7 +58,7 @@ impl UseWatch {
 }
 
 impl WatchedPeriod {
-    /// Returns whether an account was served here for the whole period, and certainly not used.
+    /// Returns whether an account was served here for the whole period, and certainly not used. One that forwards is in use.
     #[must_use]
     pub fn is_unused(self, info: &AccountInfo) -> bool {
         let account = &info.account;
@@ -69,6 +69,7 @@ impl WatchedPeriod {
         let may_be_used = info.last_use.is_some_and(|time| time.after(RECORD_LAG) > self.start);
         let is_removed = matches!(account.state, AccountState::Removed { .. });
         let is_usable = !is_removed && !account.is_team() && !account.is_being_restored();
-        account.created <= self.start && was_served_here && is_usable && !may_be_used
+        let forwards = info.forwarding.forward.targets.iter().any(|target| !target.binding.is_inactive());
+        account.created <= self.start && was_served_here && is_usable && !may_be_used && !forwards
     }
 }

@@ -186,6 +186,15 @@ impl OutgoingMail {
         matches!(self.expansion, Some(Expansion::Team(_) | Expansion::TeamRelayed))
     }
 
+    /// Returns whether the account has written the message: a submission, a reply or a notification. All other mail was accepted
+    /// for other recipients, or reports on such mail.
+    #[must_use]
+    pub fn is_own(&self) -> bool {
+        // Old submissions have no label. A redirect has header fields to prepend, and a report has the null sender.
+        let is_submission = self.submission.is_some() || (self.head.is_empty() && !self.sender.is_empty());
+        self.expansion.is_none() && (is_submission || !self.notify_owner)
+    }
+
     /// Returns the content blob, if the content is not inline.
     #[must_use]
     pub fn blob(&self) -> Option<BlobId> {
@@ -257,6 +266,8 @@ pub struct QueuedMail {
     pub last_result: Option<String>,
     /// Whether the message waits for a time that its sender has chosen.
     pub is_scheduled: bool,
+    /// Whether the account has [written it](OutgoingMail::is_own).
+    pub is_own: bool,
 }
 
 /// Filters a queue listing. Unset fields match everything.

@@ -1,14 +1,14 @@
 //! Finds out to whom a script can send mail, without running it.
 
 use crate::compile::Script;
-use crate::program::{Action, Text};
+use crate::program::{Action, Test, TestKind, Text};
 
 impl Script {
     /// Returns the address of each `redirect` and the method of each `notify`; `None` for one that is computed or a list.
     #[must_use]
     pub fn targets(&self) -> Vec<Option<String>> {
         let literal = |text: &Text| text.constant().map(|bytes| String::from_utf8_lossy(bytes).into_owned());
-        let targets = self.actions().into_iter().filter_map(|action| match action {
+        let targets = self.actions(|_| true).into_iter().filter_map(|action| match action {
             Action::Redirect(redirect) if redirect.is_list => Some(None),
             Action::Redirect(redirect) => Some(literal(&redirect.address)),
             Action::Notify(notify) => Some(literal(&notify.method)),
@@ -20,17 +20,27 @@ impl Script {
     /// Returns whether the script has a `vacation`.
     #[must_use]
     pub fn replies(&self) -> bool {
-        self.actions().iter().any(|action| matches!(action, Action::Vacation(_)))
+        self.actions(|_| true).iter().any(|action| matches!(action, Action::Vacation(_)))
     }
 
-    fn actions(&self) -> Vec<&Action> {
+    /// Returns whether the script can redirect, notify or reply. Webmails disable a rule with `if false`, so that does not count.
+    #[must_use]
+    pub fn sends(&self) -> bool {
+        self.actions(|test| !matches!(test.what, TestKind::Constant(false)))
+            .iter()
+            .any(|action| matches!(action, Action::Redirect(_) | Action::Notify(_) | Action::Vacation(_)))
+    }
+
+    /// Returns the actions, without those in a branch whose test is not followed.
+    fn actions(&self, is_followed: fn(&Test) -> bool) -> Vec<&Action> {
         let mut actions = Vec::new();
         let mut blocks = vec![&self.block];
         while let Some(block) = blocks.pop() {
             for command in block {
                 match &command.what {
                     Action::If { branches, otherwise } => {
-                        blocks.extend(branches.iter().map(|(_, block)| block).chain([otherwise]))
+                        let followed = branches.iter().filter(|(test, _)| is_followed(test));
+                        blocks.extend(followed.map(|(_, block)| block).chain([otherwise]))
                     }
                     Action::ForEveryPart(block) => blocks.push(block),
                     action => actions.push(action),

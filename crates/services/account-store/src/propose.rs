@@ -181,6 +181,7 @@ impl AccountStore {
             by.tallies = Vec::new();
         }
         by.notice_style = None;
+        by.checks_script = false;
         let tallies = self.tallies().lock().take(account, entry.time);
         let actor = by.actor.clone();
         // `by` has tallies already only if an administrator supplied them, as the demo does to invent a history.

@@ -31,6 +31,7 @@ messages! {
         => QueueRemoveRequest { account, number, report, discard };
     QueuedMail => QueuedMail {
         account, address, number, sender, recipients, created, attempts, due, last_result => answer, is_scheduled,
+        is_own,
     };
 }
 

@@ -19,6 +19,7 @@ messages! {
     DeliverBy => DeliverBy { time, returns, traces };
     QueuedMail => QueuedMail {
         account, address, number, sender, recipients, created, attempts, due, last_result => answer, is_scheduled,
+        is_own,
     };
 }
 

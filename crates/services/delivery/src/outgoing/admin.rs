@@ -116,6 +116,7 @@ impl Outbox {
                         address: address.clone(),
                         number: outgoing.number,
                         is_scheduled: outgoing.mail.earliest(reached) > reached,
+                        is_own: outgoing.mail.is_own(),
                         sender: outgoing.mail.sender,
                         recipients: outgoing.mail.recipients.into_iter().map(|to| to.address).collect(),
                         created: outgoing.created,

@@ -42,6 +42,7 @@ fn queued() -> QueuedMail {
         due: Timestamp(3),
         last_result: Some("450 later".to_owned()),
         is_scheduled: true,
+        is_own: true,
     }
 }
 

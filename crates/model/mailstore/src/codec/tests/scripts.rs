@@ -120,6 +120,7 @@ pub fn queued_mail() -> impl Strategy<Value = QueuedMail> {
             due,
             last_result: answer,
             is_scheduled,
+            is_own: !is_scheduled,
         }
     })
 }
