@@ -11,6 +11,8 @@ use mailstore::domain::DomainName;
 use mailstore::forwarding::ForwardingError;
 use mailstore::last_use::UNUSED_DAYS_MAX;
 use mailstore::login::LoginRules;
+use mailstore::outgoing::QueueFilter;
+use mailstore::plural::counted;
 use mailstore::ports::{
     AccountAdd, AccountPage, AccountSelector, Administration, BoxStream, SecretChange, SharedAccountAdd,
 };
@@ -546,12 +548,26 @@ async fn purge(
             "{name} is not removed; run `facteur account remove {name}` first"
         )));
     }
+    let purged = AccountSelector::Id(info.account.id);
+    let queue: Vec<_> =
+        service.queue_list(Some(&purged), QueueFilter::default()).await?.try_collect().await?;
+    let own = queue.iter().filter(|queued| queued.is_own).count();
+    let mut fates = Vec::new();
+    if own > 0 {
+        fates.push(format!(" The purge discards {} that it has written.", counted(own, "unsent message")));
+    }
+    if queue.len() > own {
+        let accepted = counted(queue.len() - own, "queued message");
+        fates.push(format!(
+            " The purge sends or bounces {accepted} that it has accepted for other recipients."
+        ));
+    }
+    let fates = fates.concat();
     consent.obtain(
         console.prompt,
-        &format!("The mail of {name} will be permanently deleted."),
+        &format!("The mail of {name} will be permanently deleted.{fates}"),
         Answer::Open(&name),
     )?;
-    let purged = AccountSelector::Id(info.account.id);
     service.account_purge(&purged).await?;
     let sentence = match service.account_show(&purged).await {
         Err(StoreError::Rejected(Rejection::NoSuchAccount)) => {
@@ -562,7 +578,7 @@ async fn purge(
              sent and its shares are withdrawn."
         ),
     };
-    confirm(format, console, &sentence)
+    confirm(format, console, &format!("{sentence}{fates}"))
 }
 
 fn parse_account_id(text: &str) -> Result<AccountId, &'static str> {

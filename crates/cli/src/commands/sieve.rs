@@ -103,6 +103,7 @@ fn context(
     let mailboxes = std::iter::once(MailboxName::inbox()).chain(test.mailbox.iter().cloned());
     let mailboxes = mailboxes.map(|name| KnownMailbox { name, id: None, special_use: SpecialUse::NONE });
     ScriptEnvironment {
+        authors: Default::default(),
         site_scripts: Vec::new(),
         forwarding: Default::default(),
         addresses: vec![envelope.to.clone()],

@@ -17,6 +17,7 @@ mod processes;
 pub(crate) mod redundancy;
 mod services;
 pub(crate) mod sites;
+mod stranded_mail;
 pub(crate) mod tables;
 mod tokens;
 
@@ -65,6 +66,7 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     // After the jobs, because these explain the failure of none.
     problems.extend(backups::unsaved_groups(cluster));
     problems.extend(tokens::overdue(cluster));
+    problems.extend(stranded_mail::problems(cluster));
     if cluster.state.topology.below_floor().is_some() {
         // No node has looked at its backup yet.
         problems.retain(|problem| problem.check != Check::Backups);

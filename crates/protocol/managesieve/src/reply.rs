@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use line_protocol::Refusal;
+use mailstore::forwarding::ForwardingError;
 use mailstore::ports::LoginFailure;
 use mailstore::{ErrorKind, Rejection, StoreError};
 
@@ -118,6 +119,11 @@ impl line_protocol::Reply for Reply {
             && let Some((code, text)) = explain(rejection)
         {
             return Self::no(text).with(code);
+        }
+        if matches!(error, StoreError::Rejected(Rejection::Forwarding(ForwardingError::NoSmarthost))) {
+            return Self::no(
+                "This server is not set up to send mail, so a script cannot redirect, notify or reply",
+            );
         }
         if let StoreError::Limit(limit) = error {
             let reply = Self::no("The command exceeds a resource limit");

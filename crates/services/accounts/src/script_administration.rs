@@ -9,6 +9,7 @@ use mailstore::command::{Command, Subject};
 use mailstore::outgoing::{OutgoingCommand, OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail};
 use mailstore::ports::{AccountSelector, BoxStream, QueueScope, ScriptAdministration, ScriptDiagnostic};
 use mailstore::script::{Script, ScriptCommand, ScriptList, ScriptName};
+use mailstore::support::Attribution;
 use router::Listing;
 
 use crate::AccountRouter;
@@ -60,7 +61,8 @@ impl ScriptAdministration for AccountRouter {
         account: &AccountSelector,
         name: Option<ScriptName>,
     ) -> Result<(), StoreError> {
-        self.change_scripts_of(account, ScriptCommand::Activate(name)).await
+        let checking = self.clone().attributed_to(Attribution { checks_script: true, ..self.attribution() });
+        checking.change_scripts_of(account, ScriptCommand::Activate(name)).await
     }
 
     async fn script_delete(&self, account: &AccountSelector, name: ScriptName) -> Result<(), StoreError> {

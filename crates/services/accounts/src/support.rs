@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use async_trait::async_trait;
-use mailstore::account::{Account, Credentials};
+use mailstore::account::Credentials;
 use mailstore::address::Address;
 use mailstore::border::{Agent, BorderError};
 use mailstore::command::{AccountCommand, Command};
-use mailstore::domain::DomainError;
 use mailstore::ports::{
     AccountScope, AccountSelector, SecretChange, SecretOwner, SourceLogins, SupportAdministration,
 };
@@ -122,17 +121,6 @@ impl SourceLogins for AccountRouter {
 }
 
 impl AccountRouter {
-    /// Lets a removed team address pass on the mail that a suspension has held.
-    ///
-    /// # Errors
-    /// While the team address's domain is suspended.
-    pub async fn release_team_queue(&self, team: &Account) -> Result<(), StoreError> {
-        if self.domain_of(&team.address).await?.is_some_and(|domain| domain.settings.is_suspended) {
-            return Err(Rejection::from(DomainError::Suspended).into());
-        }
-        self.propose_support(team.id, SupportCommand::ReleaseQueue).await.map(drop)
-    }
-
     pub(crate) async fn propose_support(
         &self,
         account: AccountId,

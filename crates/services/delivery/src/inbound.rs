@@ -279,6 +279,7 @@ impl Inbound {
             let failed_script = decision.failed_script.as_ref().map(|failed| failed.name.clone());
             let generated = store_generated_content(incoming, &decision).await?;
             let has_siblings = !incoming.envelope.is_sole_recipient_of_account || incoming.may_overlap;
+            let is_redirected = decision.outgoing.iter().any(|mail| !mail.is_own());
             let log = DecisionLog::new(&decision);
             let delivery = self.delivery_for_recipient(incoming, decision, has_siblings).await?;
             let mut events = log.destinations(&base, &delivery);
@@ -302,6 +303,11 @@ impl Inbound {
                 Ok(_) => {
                     if let Some(script) = failed_script {
                         self.script_failures.record(incoming.account, script);
+                    }
+                    if incoming.is_for_team() {
+                        self.outbox.kept_mail.account(incoming.account);
+                    } else if is_redirected {
+                        self.store.note_use(incoming.account);
                     }
                     log_committed(&self.store, incoming.account, events).await;
                     return Ok(DeliveryOutcome::Done);

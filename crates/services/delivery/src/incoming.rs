@@ -5,11 +5,12 @@ mod forward;
 use account_store::{AccountStore, tables};
 use bytes::Bytes;
 use mailstore::account::Account;
+use mailstore::mailbox::{Mailbox, SpecialUse};
 use mailstore::name::MailboxName;
 use mailstore::name_style::NameStyle;
 use mailstore::ports::content::INLINE_MESSAGE_BYTES_MAX;
 use mailstore::ports::{DeliveryContent, DeliveryEnvelope, StoredBlob, store_content};
-use mailstore::query::{MailboxTree, TreeEntry};
+use mailstore::query::MailboxTree;
 use mailstore::script::TrackingKey;
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
@@ -201,10 +202,11 @@ pub(crate) fn detail_names(detail: Option<&str>, style: Option<&NameStyle>) -> V
     [Some(MailboxName::parse(detail)), shown].into_iter().flatten().flatten().collect()
 }
 
-/// Returns the first of these mailboxes that accepts mail, failing that one that differs only in case, or else INBOX.
+/// Returns the first of these mailboxes that a sender may choose, failing that one that differs only in case, or else INBOX.
 pub(crate) fn mailbox_of(names: &[MailboxName], mailboxes: &MailboxTree) -> MailboxName {
-    let existing = mailboxes.entries.iter().filter(|entry| accepts_mail(entry));
-    let existing = existing.map(|entry| &entry.name);
+    let all = || mailboxes.entries.iter().filter_map(|entry| entry.mailbox.as_ref());
+    let trashes: Vec<_> = all().filter(|mailbox| mailbox.is_trash()).collect();
+    let existing = all().filter(|mailbox| is_open_to_senders(mailbox, &trashes)).map(|mailbox| &mailbox.name);
     let exact = names.iter().find(|name| existing.clone().any(|known| known == *name));
     let similar = || {
         let names: Vec<_> = names.iter().map(|name| name.as_str().to_lowercase()).collect();
@@ -213,15 +215,20 @@ pub(crate) fn mailbox_of(names: &[MailboxName], mailboxes: &MailboxTree) -> Mail
     exact.or_else(similar).cloned().unwrap_or_else(MailboxName::inbox)
 }
 
-/// Returns whether the entry can store messages: it is an existing mailbox and not virtual.
-pub(crate) fn accepts_mail(entry: &TreeEntry) -> bool {
-    entry.mailbox.as_ref().is_some_and(|known| !known.is_virtual)
+/// Returns whether a detail may select a mailbox. Mail in Sent or Drafts passes for the owner's, and mail in Trash or Archive is never
+/// seen. A sender who chooses Junk harms only their own message, and spam filters use that.
+fn is_open_to_senders(mailbox: &Mailbox, trashes: &[&Mailbox]) -> bool {
+    let is_in_trash = trashes.iter().any(|trash| {
+        let rest = mailbox.name.as_str().strip_prefix(trash.name.as_str());
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    });
+    !mailbox.is_virtual && !is_in_trash && SpecialUse::JUNK.contains(mailbox.special_use)
 }
 
 #[cfg(test)]
 mod tests {
     use mailstore::ids::{MailboxId, ModSeq, UidValidity};
-    use mailstore::mailbox::{Mailbox, SpecialUse};
+    use mailstore::query::TreeEntry;
     use mailstore::time::Timestamp;
 
     use super::*;
@@ -242,7 +249,7 @@ mod tests {
                 unseen: 0,
                 deleted: 0,
                 size_bytes: 0,
-                special_use: SpecialUse::NONE,
+                special_use: SpecialUse::named(&format!("\\{name}")).unwrap_or_default(),
                 keywords: Vec::new(),
                 created: Timestamp(0),
                 is_virtual: name.as_str() == "All",
@@ -253,7 +260,23 @@ mod tests {
     }
 
     fn check(detail: &str, expected: &str) {
-        let mailboxes = tree(&["All", "INBOX", "Lists", "a/b", "A/B", "Ärger"]);
+        let mailboxes = tree(&[
+            "All",
+            "INBOX",
+            "Lists",
+            "a/b",
+            "A/B",
+            "Ärger",
+            "Sent",
+            "Drafts",
+            "Archive",
+            "Archive/2026",
+            "Junk",
+            "Trash",
+            "Trash/Old",
+            "Trashy",
+            "Deleted Items",
+        ]);
         let expected = MailboxName::parse(expected).expect("a name");
         let courier = NameStyle::new("INBOX.", ".", false).expect("a style");
         let names = detail_names(Some(detail), Some(&courier));
@@ -271,5 +294,15 @@ mod tests {
         check("../x", "INBOX");
         // A virtual mailbox.
         check("All", "INBOX");
+    }
+
+    #[test]
+    fn detail_selects_no_special_use_except_junk() {
+        for detail in ["sent", "Sent", "drafts", "archive", "trash", "Trash/Old", "deleted items"] {
+            check(detail, "INBOX");
+        }
+        check("junk", "Junk");
+        check("archive.2026", "Archive/2026");
+        check("trashy", "Trashy");
     }
 }

@@ -51,7 +51,7 @@ pub use quota_warnings::{QuotaWarner, QuotaWarnings};
 pub use script_failures::ScriptFailures;
 pub use service::{DeliveryOptions, DeliveryParts, DeliveryService};
 pub use sieve_filter::{
-    KnownMailbox, NamedScript, ScannerHeaders, ScriptEnvironment, ScriptTrigger, SharedMailboxes,
+    Authors, KnownMailbox, NamedScript, ScannerHeaders, ScriptEnvironment, ScriptTrigger, SharedMailboxes,
     SieveFilter, SieveOptions, Site, SiteScripts, TrackingLookup, format_diagnostics,
 };
 pub use spam_training::{SpamClass, SpamFilter, SpamTraining};

@@ -12,6 +12,7 @@ mod bounce;
 mod fallback;
 mod held;
 mod original;
+mod purge;
 mod report;
 mod scheduled;
 mod secured;
@@ -45,11 +46,12 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 pub use self::held::CopyCheck;
+use self::purge::Hold;
 use self::size_limit::SizeLimit;
 use self::stall::Stall;
 use crate::fallback::Fallbacks;
 use crate::owner_notices::OwnerNotifier;
-use crate::queues::{AccountQueue, AllQueuesDue, find_queues};
+use crate::queues::{AccountQueue, AllQueuesDue, QueuesDue, find_queues};
 use crate::queues::{QueueStatus, Schedule, SenderPool};
 use crate::srs::SenderRewriting;
 
@@ -86,6 +88,8 @@ pub struct OutgoingOptions {
 
 /// Sends and administers the outgoing mail of accounts.
 pub struct Outbox {
+    /// The accounts that may have kept a message that they could not pass on.
+    pub kept_mail: QueuesDue,
     store: AccountStore,
     options: OutgoingOptions,
     smarthost: Option<Arc<dyn Smarthost>>,
@@ -130,6 +134,7 @@ impl Outbox {
         copy_check: Box<dyn CopyCheck>,
     ) -> Self {
         Self {
+            kept_mail: QueuesDue::default(),
             store,
             options,
             smarthost,
@@ -325,18 +330,22 @@ impl Outbox {
         }
     }
 
-    /// Returns the state of a queue, if this node leads it. A suspended or removed account sends nothing to the smarthost.
+    /// Returns the state of a queue, if this node leads it. A [held](Hold) queue sends nothing to the smarthost.
     async fn outgoing_in(
         &self,
         queue: AccountQueue,
         route: Route,
     ) -> Result<Option<OutgoingQueue>, StoreError> {
         let query = move |rows: &dyn ReadRows| {
-            if route == Route::Smarthost && read::is_outgoing_held(rows)? {
-                Ok(None)
-            } else {
-                Ok(read::outgoing_queue(rows, route)?)
+            let hold = if route == Route::Smarthost { Hold::read(rows)? } else { Hold::None };
+            if hold == Hold::InForce {
+                return Ok(None);
             }
+            let mut found = read::outgoing_queue(rows, route)?;
+            if let Some(found) = &mut found {
+                hold.discount(&mut found.next);
+            }
+            Ok(found)
         };
         let found = self.store.query_group(queue.group, Subject::Account(queue.account), query);
         match found.await {

@@ -4,6 +4,7 @@
 //! thread), and turns their actions into a [`Decision`] (`decide.rs`). One entry commits it together with its tracking
 //! records, so that it takes effect once across leader changes.
 
+mod authors;
 mod compiled;
 mod decide;
 mod destination;
@@ -49,6 +50,7 @@ use decide::DecisionBuilder;
 use effort::effort;
 use prefetch::Prefetched;
 
+pub use authors::Authors;
 pub use environment::{KnownMailbox, ScriptEnvironment};
 pub(crate) use shared::NO_ACCESS;
 pub use shared::SharedMailboxes;
@@ -337,6 +339,7 @@ impl SieveFilter {
             delimiters: self.options.delimiters.clone(),
             name_style: self.options.name_style.clone(),
             shared: SharedMailboxes::new(self.options.public_account.clone()),
+            authors: Authors::default(),
             site_scripts: Vec::new(),
             forwarding: if incoming.is_stored { Forwarding::default() } else { account.forwarding.clone() },
         })
@@ -351,7 +354,9 @@ impl SieveFilter {
     ) -> Result<RunResult, StoreError> {
         let mut result = self.run_once(owner, scripts.to_vec(), context).await?;
         for _ in 0..RERUNS_MAX {
-            if !result.context.shared.look_up(owner).await? {
+            let has_new_mailbox = result.context.shared.look_up(owner).await?;
+            let has_new_author = Box::pin(result.context.authors.look_up(owner)).await?;
+            if !has_new_mailbox && !has_new_author {
                 break;
             }
             let spent = result.spent;

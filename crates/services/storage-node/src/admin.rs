@@ -25,6 +25,7 @@ use mailstore::ports::{
 };
 use mailstore::query::{AccountInfo, MailboxTree};
 use mailstore::reply::Restored;
+use mailstore::script::ScriptCommand;
 use mailstore::support::Attribution;
 use mailstore::transfer::{TransferNumber, TransferState};
 use mailstore::undelete::{DeletedMail, DeletedQuery};
@@ -266,6 +267,12 @@ impl Node {
         if let Command::Account(AccountCommand::Forwarding(change)) = &command {
             self.delivery.inbound.check_forwarding(change).await?;
         }
+        if let (Subject::Account(account), Command::Script(ScriptCommand::Activate(Some(name)))) =
+            (&subject, &command)
+            && by.checks_script
+        {
+            Box::pin(self.delivery.inbound.check_activation(*account, name)).await?;
+        }
         if let (Subject::Account(account), Command::Account(AccountCommand::Members(change))) =
             (&subject, &command)
         {
@@ -310,9 +317,29 @@ impl Node {
             (Subject::Account(account), Command::Account(AccountCommand::Forwarding(_))) => Some(*account),
             _ => restored,
         };
+        let purged = match (&subject, &command) {
+            (
+                Subject::Account(account),
+                Command::Account(AccountCommand::Border(BorderCommand::EndRetention)),
+            ) => Some(*account),
+            _ => None,
+        };
+        let may_send = match (&subject, &command) {
+            (Subject::Account(account), Command::Script(_) | Command::Import(ImportCommand::Script(_))) => {
+                Some(*account)
+            }
+            _ => retargeted,
+        };
         let reply = self.propose_logged(subject, request, command, by).await?;
+        if let Some(account) = purged {
+            Box::pin(self.delivery.outbox.discard_own(account)).await?;
+        }
+        if let Some(account) = may_send {
+            self.queues_due.senders.account(account);
+        }
         if let Some(account) = restored {
             self.queues_due.restores.account(account);
+            self.queues_due.kept_mail.account(account);
         }
         if let Some(account) = retargeted {
             self.queues_due.targets.account(account);

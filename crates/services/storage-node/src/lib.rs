@@ -39,6 +39,7 @@ mod salvage;
 mod script_admin;
 mod scripts;
 mod steady_clock;
+mod stranded_mail;
 mod support;
 mod sweep;
 mod takeover;

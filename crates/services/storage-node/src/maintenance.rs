@@ -104,16 +104,8 @@ impl Node {
         let account = info.account.id;
         router.release_addresses(info).await?;
         self.revoke_grants_to(router, account).await?;
-        if !info.account.is_team() {
-            self.delivery.outbox.discard_all(account).await?;
-        } else if self
-            .store
-            .read_account(account, |rows| Ok(read::has_outgoing(rows)? && read::is_outgoing_held(rows)?))
-            .await?
-        {
-            // Its queue has the only copies, and the purge is refused until they have left.
-            router.release_team_queue(&info.account).await?;
-        }
+        // The purge is refused until the queue is empty.
+        self.delivery.outbox.release_for_purge(account).await?;
         self.forget_recalled_packs(account).await?;
         let purge = Command::Account(AccountCommand::Purge);
         self.store.propose_for(Subject::Account(account), None, purge).await?;
@@ -192,6 +184,7 @@ impl Node {
             stop.run_until_cancelled(Box::pin(self.examine_losses())),
             self.backups.run(&stop),
             self.report_unfinished_restores(&stop),
+            stop.run_until_cancelled(self.report_stranded_mail()),
             stop.run_until_cancelled(delivery.inbound.run()),
             delivery.quota_warner.run(&stop),
             delivery.script_failures.run(&stop),

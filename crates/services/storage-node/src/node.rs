@@ -77,6 +77,7 @@ pub struct Node {
     pub(crate) leftovers: Arc<Mutex<BTreeSet<DomainName>>>,
     /// The targets that stand for nobody, by their owner.
     pub(crate) orphans: Arc<Mutex<BTreeMap<AccountId, Vec<String>>>>,
+    pub(crate) stranded: Arc<crate::stranded_mail::StrandedMail>,
 }
 
 impl Node {
@@ -131,6 +132,7 @@ impl Node {
             queues_due: parts.events.queues_due,
             leftovers: Arc::default(),
             orphans: Arc::default(),
+            stranded: Arc::default(),
             counters: Arc::default(),
             options: Arc::new(options),
             started,

@@ -18,6 +18,7 @@ use throttle::DiskJob;
 use tokio::time::Instant;
 
 use crate::node::Node;
+use crate::stranded_mail::{is_team_with_mail, may_need_smarthost};
 use crate::targets::has_unsettled_targets;
 use crate::unfinished_restores::has_unfinished_restore;
 
@@ -28,13 +29,15 @@ const SCHEDULE: Schedule =
 type Consumer = fn(&AllQueuesDue) -> &QueuesDue;
 
 /// Each kind of queue: how to tell that an account has one, and its consumer.
-const KINDS: [(AccountPredicate, Consumer); 6] = [
+const KINDS: [(AccountPredicate, Consumer); 8] = [
     (read::has_outgoing, |due| &due.outgoing),
     (read::has_transfers, |due| &due.transfers),
     (read::has_imapsieve_events, |due| &due.imapsieve_events),
     (read::has_events, |due| &due.webhook_events),
     (has_unfinished_restore, |due| &due.restores),
     (has_unsettled_targets, |due| &due.targets),
+    (may_need_smarthost, |due| &due.senders),
+    (is_team_with_mail, |due| &due.kept_mail),
 ];
 
 struct QueueScan {

@@ -31,6 +31,12 @@ impl Scripts for Node {
         request: RequestId,
         command: ScriptCommand,
     ) -> Result<(), StoreError> {
-        self.submit(caller, request, Command::Script(command), Vec::new()).await.map(drop)
+        if let ScriptCommand::Activate(Some(name)) = &command {
+            self.store.authorise(caller, Right::Read).await?;
+            Box::pin(self.delivery.inbound.check_activation(caller.owner, name)).await?;
+        }
+        self.submit(caller, request, Command::Script(command), Vec::new()).await?;
+        self.queues_due.senders.account(caller.owner);
+        Ok(())
     }
 }

@@ -15,7 +15,7 @@ use super::standard::{
 };
 use crate::blobs::BlobName;
 use crate::call::{Arguments, Call, MethodResult};
-use crate::error::{Failure, MethodError, SetError};
+use crate::error::{CANNOT_SEND, Failure, MethodError, SetError};
 use crate::ids;
 use crate::server::JmapOptions;
 
@@ -175,9 +175,13 @@ async fn activate(
         return Ok(());
     }
     let outcome = call.changing(scripts.change(ScriptCommand::Activate(wanted.clone()))).await;
-    response
-        .of_record(outcome)?
-        .map_err(|_| MethodError::unavailable("the script was renamed or deleted before its activation"))?;
+    response.of_record(outcome)?.map_err(|refusal| {
+        if refusal == SetError::new("forbidden", CANNOT_SEND) {
+            MethodError::new("forbidden", CANNOT_SEND)
+        } else {
+            MethodError::unavailable("the script was renamed or deleted before its activation")
+        }
+    })?;
     for name in list.active.iter().chain(&wanted) {
         response.report(id(&list, name), "isActive", (Some(name) == wanted.as_ref()).into());
     }

@@ -118,6 +118,8 @@ impl OwnReport {
             unsaved_groups: backups.unsaved_groups,
             leftover_domains: self.node.as_ref().map(Node::leftover_domains).unwrap_or_default(),
             orphaned_targets: self.node.as_ref().map(Node::orphaned_targets).unwrap_or_default(),
+            teams_with_mail: self.node.as_ref().map(Node::teams_with_mail).unwrap_or_default(),
+            blocked_senders: self.node.as_ref().map(Node::blocked_senders).unwrap_or_default(),
             offload: self.node.as_ref().and_then(Node::offloader).map(offload_report),
             queued_mail: self.node.as_ref().map(|node| node.outgoing_waiting().0),
             failing_jobs: self.node.as_ref().map(failing_jobs).unwrap_or_default(),

@@ -1,14 +1,17 @@
-//! Refuses forwards, vacation replies and targets that this site could not send mail for.
+//! Refuses forwards, vacation replies, scripts and targets that this site could not send mail for.
 
 use std::collections::BTreeSet;
 
-use mailstore::StoreError;
 use mailstore::domain::DomainName;
 use mailstore::forwarding::{ForwardingCommand, ForwardingError};
 use mailstore::ports::MtaDirectory;
+use mailstore::script::ScriptName;
 use mailstore::target::BoundTargets;
+use mailstore::{AccountId, StoreError};
+use mailstore_engine::read;
 
 use super::Inbound;
+use crate::incoming::Owner;
 
 impl Inbound {
     /// Checks a command against what this site can send.
@@ -37,6 +40,31 @@ impl Inbound {
             }
         };
         if needs_smarthost { Err(ForwardingError::NoSmarthost.into()) } else { Ok(()) }
+    }
+
+    /// Checks that the site can send the mail of a script that is about to be activated. The active script passes, because clients
+    /// activate it again after each edit.
+    ///
+    /// # Errors
+    /// [`ForwardingError::NoSmarthost`], or a storage error.
+    pub async fn check_activation(&self, account: AccountId, name: &ScriptName) -> Result<(), StoreError> {
+        if self.outbox.has_smarthost() {
+            return Ok(());
+        }
+        let active = self.store.read_account(account, |rows| Ok(read::scripts(rows)?.active)).await?;
+        if active.as_ref() != Some(name) && self.script_sends(account, name).await? {
+            tracing::info!(%account, "refused to activate a script that sends mail, because `submission.smarthost` is not set");
+            return Err(ForwardingError::NoSmarthost.into());
+        }
+        Ok(())
+    }
+
+    /// Returns whether a script of an account, or one that it includes, can send mail.
+    pub async fn script_sends(&self, account: AccountId, name: &ScriptName) -> Result<bool, StoreError> {
+        match self.filter.sieve() {
+            Some(sieve) => sieve.sends(Owner { store: &self.store, account }, name.as_str()).await,
+            None => Ok(false),
+        }
     }
 
     pub(super) fn allows_forwards(&self) -> bool {

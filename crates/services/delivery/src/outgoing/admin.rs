@@ -17,6 +17,7 @@ use replicas::is_not_here;
 use smarthost::Refusal;
 
 use super::Outbox;
+use super::purge::Hold;
 use super::report::STOPPED;
 use super::send::LOG_TARGET;
 use super::status::{RecipientStatus, failures};
@@ -90,7 +91,7 @@ impl Outbox {
             QueueFilter { number: filter.number, domain: filter.domain.as_deref().map(with_a_labels) };
         let query = move |rows: &dyn ReadRows| {
             let address = tables::account(rows)?.address;
-            let hold = read::is_outgoing_held(rows)?.then(|| HELD.to_owned());
+            let hold = (Hold::read(rows)? == Hold::InForce).then(|| HELD.to_owned());
             let found = read::outgoing_after(rows, after, PAGE_MESSAGES)?;
             let is_full = found.len() == PAGE_MESSAGES && filter.number.is_none();
             let next = match found.last() {
@@ -133,23 +134,6 @@ impl Outbox {
             Err(error) if is_not_here(&error) => Ok((Vec::new(), None)),
             page => page,
         }
-    }
-
-    /// Drops the held mail of an account that is about to be purged.
-    pub async fn discard_all(&self, account: AccountId) -> Result<(), StoreError> {
-        let removal = QueueRemoval { report: false, discard: true };
-        let next = |rows: &dyn ReadRows| {
-            if read::is_outgoing_held(rows)? {
-                Ok(read::next_outgoing(rows, Route::Smarthost)?)
-            } else {
-                // It has been restored in the meantime, or is a team address that is still passing mail on.
-                Ok(None)
-            }
-        };
-        while let Some(outgoing) = self.store.read_account(account, next).await? {
-            self.remove(account, outgoing.number, removal).await?;
-        }
-        Ok(())
     }
 
     /// Removes what securing an account has left in its queue: reports, and old entries that have no fallback.
@@ -225,6 +209,7 @@ impl Outbox {
             let statuses: Vec<_> = recipients.map(|to| (to, stopped.clone())).collect();
             if !removal.discard {
                 self.keep_if_failed(account, &outgoing, &statuses).await?;
+                self.kept_mail.account(account);
             }
             let group = self.store.group_of(account);
             let queue = AccountQueue { group, account };

@@ -16,6 +16,7 @@ use smarthost::{Connection, Message, RecipientResult, Refusal, SmarthostError};
 use throttle::Backoff;
 
 use super::original::Original;
+use super::purge::Hold;
 use super::report::reason;
 use super::status::{RecipientStatus, failures};
 use super::{BACKOFF, Outbox, ThrottledProblem};
@@ -105,7 +106,8 @@ impl Outbox {
         else {
             return Ok(());
         };
-        let is_held = self.hold_for_other_cluster(queue.account, &outgoing).await?;
+        let is_held = self.withhold_own(queue.account, &outgoing).await?
+            || self.hold_for_other_cluster(queue.account, &outgoing).await?;
         if is_held || self.give_up_throttled(router, queue, &outgoing).await {
             return Ok(());
         }
@@ -179,6 +181,9 @@ impl Outbox {
         let options = &self.options;
         let mut after = None;
         let mut has_given_up = false;
+        let Ok(hold) = self.store.read_account(queue.account, Hold::read).await else {
+            return false;
+        };
         loop {
             let query =
                 move |rows: &dyn ReadRows| read::outgoing_after(rows, after, 1).map_err(StoreError::from);
@@ -196,7 +201,11 @@ impl Outbox {
             };
             after = Some(outgoing.number);
             self.discount_hold(&mut outgoing);
-            if !is_overdue(&outgoing)
+            hold.discount(&mut outgoing);
+            // An account that is being purged keeps nothing, so its mail waits until the sender can be told.
+            let awaits_bounce = hold != Hold::None && !outgoing.mail.sender.is_empty();
+            if awaits_bounce
+                || !is_overdue(&outgoing)
                 || outgoing.due > now
                 || outgoing.mail.route() == Route::Local
                 || self.may_be_sent_elsewhere(&outgoing).await
@@ -300,6 +309,9 @@ impl Outbox {
             Ok(()) => self.report_status(queue, attempt, &settled).await,
             Err(error) => Err(error),
         };
+        if settled.iter().any(|(_, status)| status.is_failure()) {
+            self.kept_mail.account(queue.account);
+        }
         let report = match handled {
             Ok(report) => report,
             Err(error) => {

@@ -43,6 +43,10 @@ pub struct AllQueuesDue {
     pub restores: QueuesDue,
     /// Targets that are not bound yet, which the leader also finds in that way.
     pub targets: QueuesDue,
+    /// Scripts, vacation replies and targets that may need a smarthost, which the leader reports if it has none.
+    pub senders: QueuesDue,
+    /// Team addresses that may have kept mail, which the leader reports.
+    pub kept_mail: QueuesDue,
     scans: Hints<RequestedScans>,
 }
 

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use mailstore::address::{Address, comparison_key, split_address, with_ascii_domain};
+use mailstore::address::{split_address, with_ascii_domain};
 use mailstore::annotation::{Annotation, EntryName};
-use mailstore::domain::DomainName;
 use mailstore::forwarding::Forwarding;
 use mailstore::mailbox::{Mailbox, SpecialUse};
 use mailstore::name::{MailboxName, NameError};
@@ -23,6 +22,7 @@ use sieve::{
     VerdictKind, WhichMailbox,
 };
 
+use super::authors::Authors;
 use super::shared::SharedMailboxes;
 use super::site::{NamedScript, Site};
 use super::spamtest::ScannerHeaders;
@@ -70,6 +70,8 @@ pub struct ScriptEnvironment {
     pub name_style: NameStyle,
     /// The mailboxes of other accounts that scripts have tested.
     pub shared: SharedMailboxes,
+    /// The addresses of others that scripts have named with `:from`.
+    pub authors: Authors,
     /// Whether each script is the site's. [`Self::run`] sets it.
     pub site_scripts: Vec<bool>,
     /// The forward and vacation reply that a generated script carries out.
@@ -180,9 +182,7 @@ impl ScriptContext for ScriptEnvironment {
     }
 
     fn may_send_as(&self, address: &str) -> bool {
-        // The envelope of a stored message comes from its header, which the user can write.
-        let recipient = self.trigger.is_none().then_some(&self.envelope.to);
-        is_permitted_sender(address, &self.addresses, recipient)
+        self.authors.permits(address, &self.addresses)
     }
 
     fn written_address(&self, address: &str) -> String {
@@ -311,45 +311,4 @@ pub(super) fn resolved_user(recipient: &str, detail: Option<&str>, own: &[String
 /// Returns the domain of an address, if it has one.
 pub(super) fn domain_of(address: &str) -> Option<String> {
     mailstore::address::domain_of(address).map(str::to_owned)
-}
-
-/// Returns whether an account may send as an address: one in its own domain, or one at which it receives mail. The rest of an
-/// alias's domain may be another customer's. An account without a domain is the site's.
-fn is_permitted_sender(address: &str, own: &[String], recipient: Option<&String>) -> bool {
-    let domain = |address: &str| DomainName::of(&Address::parse(address)?);
-    let Some(own_domain) = own.first().and_then(|primary| domain(primary)) else {
-        return true;
-    };
-    let key = comparison_key(address);
-    let is_same = |known: &String| comparison_key(known) == key;
-    domain(address) == Some(own_domain) || own.iter().chain(recipient).any(is_same)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::is_permitted_sender;
-
-    #[test]
-    fn user_cannot_send_as_another_customer() {
-        let own = ["ada@xn--bcher-kva.example", "ada@acme.example"].map(str::to_owned);
-        let recipient = "ada@alias.example".to_owned();
-        for (address, expected) in [
-            ("Sales@Bücher.example", true),
-            ("Ada@acme.example", true),
-            ("ada@alias.example", true),
-            ("boss@acme.example", false),
-            ("boss@sub.bücher.example", false),
-        ] {
-            assert_eq!(is_permitted_sender(address, &own, Some(&recipient)), expected, "{address}");
-        }
-        assert!(is_permitted_sender("ada@example.org", &["ada".to_owned()], None));
-    }
-
-    #[test]
-    fn recipient_is_a_permitted_sender_in_both_spellings() {
-        let own = ["ada@example.org".to_owned()];
-        let recipient = "ada@bücher.example".to_owned();
-        assert!(is_permitted_sender("ada@xn--bcher-kva.example", &own, Some(&recipient)));
-        assert!(!is_permitted_sender("boss@xn--bcher-kva.example", &own, Some(&recipient)));
-    }
 }

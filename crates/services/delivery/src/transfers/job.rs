@@ -82,6 +82,7 @@ impl Transfers {
         let number = transfer.number;
         let id = TransferId { from: queue.account, number };
         let is_move = transfer.kind == TransferKind::Move;
+        let is_by_owner = transfer.payload.sender == Some(queue.account);
         let fallback = transfer.fallback.clone();
         let mailbox = transfer.payload.mailbox.clone();
         let event = Box::new(describe(&transfer));
@@ -141,8 +142,10 @@ impl Transfers {
         let is_safe =
             outcome.is_err() || group == queue.group || self.store.replication().is_on_standby(group).await;
         let undelete = match self.store.undelete_policy() {
-            // A member's mail client deletes by moving to their own Trash, where the other members cannot get the message back.
-            Some(policy) if is_move && (!is_safe || self.has_members(queue).await?) => Some(policy.clone()),
+            // A colleague's mail client deletes by moving to their own Trash, where the owner and the members cannot get the message back.
+            Some(policy) if is_move && (!is_safe || !is_by_owner || self.has_members(queue).await?) => {
+                Some(policy.clone())
+            }
             Some(_) | None => None,
         };
         self.settle(queue, number, outcome, undelete).await
