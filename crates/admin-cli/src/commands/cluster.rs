@@ -241,6 +241,16 @@ async fn finalize(
         writeln!(console.errors, "facteur: level {} is held back by {behind}", highest.0)?;
     }
     if possible > level {
+        if level < FeatureLevel::GROWTH_BY_DEFAULT
+            && possible >= FeatureLevel::GROWTH_BY_DEFAULT
+            && topology.nodes.len() > 1
+        {
+            writeln!(
+                console.errors,
+                "facteur: from the new level on, the cluster balances its disks and splits large groups by itself, unless \
+                 `cluster.rebalance` and `cluster.group_bytes_max` say otherwise; `facteur layout pause` postpones both"
+            )?;
+        }
         service.submit(Command::RaiseFeatureLevel(possible)).await??;
         let sentence = format!("Raised the feature level from {} to {}.", level.0, possible.0);
         return confirm(format, console, &sentence);

@@ -10,6 +10,7 @@ use admin_cli::{AdminCommand, Console, TerminalPrompt};
 use host::exit::{Exit, Failure, OrExit};
 use host::output;
 use host::socket_discovery::{self, RUNTIME_DIRECTORY};
+use settings::Role;
 
 use crate::arguments::SettingsArguments;
 use crate::commands;
@@ -33,6 +34,13 @@ pub fn run(arguments: &SettingsArguments, command: &AdminCommand) -> Result<Exit
         output::print_error("the server on this machine has stopped itself:");
         // The command has its own exit status for an unavailable server.
         let _ = fence.report();
+        return Ok(admin_cli::Exit::Unavailable.into());
+    }
+    if !has_target && !settings.server.roles.contains(&Role::Storage) && UnixStream::connect(&socket).is_err()
+    {
+        output::print_error(
+            "this machine does not have the role storage; run the command on a storage node, or name one with --server",
+        );
         return Ok(admin_cli::Exit::Unavailable.into());
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

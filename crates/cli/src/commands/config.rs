@@ -26,6 +26,7 @@ pub fn run(arguments: &SettingsArguments, command: &ConfigCommand) -> Result<(),
                 .warnings()
                 .into_iter()
                 .chain(Otlp::of(&settings).warnings)
+                .chain(settings.without_effect())
                 .chain(settings::ignored_variables());
             let warnings = warnings.map(|warning| format!("warning: {warning}"));
             let lines = std::iter::once("settings are valid".to_owned()).chain(warnings).chain(findings);

@@ -7,6 +7,7 @@
 mod audit;
 mod change;
 mod dead_targets;
+mod growth;
 mod leaders;
 mod nodes;
 mod repairs;
@@ -26,6 +27,7 @@ use topology::{NodeLiveness, PlanLimits, Topology};
 
 use crate::replicas::Replicas;
 use crate::replication::Replication;
+pub(crate) use growth::Growth;
 use leaders::Leaders;
 use nodes::LivenessTracker;
 use repairs::Repairs;
@@ -48,10 +50,10 @@ pub struct ControllerOptions {
     pub node_gone_after: Duration,
     /// Maximum concurrent replica changes that involve one node.
     pub changes_per_node_max: usize,
-    /// Whether replicas are rebalanced onto new nodes automatically.
-    pub rebalances: bool,
-    /// The size above which a group always splits, in bytes; zero disables splits.
-    pub group_bytes_max: u64,
+    /// Whether replicas are rebalanced onto new nodes automatically; `None` for the default at the cluster's feature level.
+    pub rebalances: Option<bool>,
+    /// The size above which a group always splits, in bytes; zero disables splits. `None` for the default.
+    pub group_bytes_max: Option<u64>,
     /// The initial topology, if this node may bootstrap the cluster.
     pub initial_topology: Option<Box<Topology>>,
 }
@@ -70,6 +72,8 @@ impl Controller {
     /// Creates the controller for a node's replicas.
     #[must_use]
     pub fn new(replicas: Replicas, options: ControllerOptions) -> Self {
+        replicas
+            .set_growth(Growth { rebalances: options.rebalances, group_bytes_max: options.group_bytes_max });
         Self {
             replicas,
             options,
@@ -96,7 +100,7 @@ impl Controller {
                 runner.spawn(this.schedule(JobName::Leaders), Leaders::new(&this));
                 runner.spawn(this.schedule(JobName::Splits), Splits::new(&this));
                 slots::spawn_mover(&mut runner, replicas, options.interval);
-                replicas.spawn_measuring(&mut runner, options.rebalances, options.group_bytes_max);
+                replicas.spawn_measuring(&mut runner);
                 runner.run(stop.clone()).await;
             };
             tokio::join!(runner.run(stop.clone()), at_floor);
@@ -130,10 +134,11 @@ impl Controller {
     }
 
     fn limits(&self) -> PlanLimits {
+        let known = self.replicas.topology_cache().get();
         PlanLimits {
             gone_after: self.options.node_gone_after,
             changes_per_node_max: self.options.changes_per_node_max,
-            balances: self.options.rebalances,
+            balances: known.is_some_and(|known| self.replicas.growth().rebalances(&known)),
         }
     }
 

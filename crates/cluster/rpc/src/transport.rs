@@ -28,7 +28,9 @@ pub use listen::{Listener, Services};
 pub use members::Members;
 pub use replaceable::ReplaceableServices;
 pub(crate) use roles::{Access, Peer};
-pub(crate) use trace::{awaiting_caller, current_trace_context, multiplexed_span, record_refusal};
+pub(crate) use trace::{
+    awaiting_caller, current_trace_context, multiplexed_span, record_refusal, record_success,
+};
 
 /// Maximum size of a received HTTP/2 frame. A chunk of a message fits into one.
 const FRAME_BYTES_MAX: u32 = 80 * 1024;

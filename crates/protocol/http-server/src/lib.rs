@@ -99,7 +99,7 @@ impl HttpServer {
                 let security = security.clone();
                 self.connections.spawn(async move { server.serve(stream, peer, security).await });
             };
-            self.connections.accept(&listener, serve).await;
+            self.connections.accept(&listener, self.options.protocol, &self.metrics, serve).await;
         })
     }
 

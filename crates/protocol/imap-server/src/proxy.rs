@@ -109,8 +109,9 @@ impl Proxy {
     pub fn serve_listener(&self, listener: Listener, security: Security) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let serve = |stream, peer: listener::Peer| self.spawn(stream, peer.address(), security.clone());
+            let metrics = &self.services.metrics.connections;
             tokio::select! {
-                () = self.services.connections.accept(&listener, serve) => {}
+                () = self.services.connections.accept(&listener, protocol(&security), metrics, serve) => {}
                 () = self.sweep_views() => {}
             }
         })

@@ -112,8 +112,18 @@ impl Service {
     pub fn serve_listener(&self, listener: Listener, security: Security) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let serve = |stream, peer| self.spawn(stream, peer, security.clone());
-            self.shared.connections.accept(&listener, serve).await;
+            self.shared
+                .connections
+                .accept(&listener, self.protocol(&security), &self.shared.metrics, serve)
+                .await;
         })
+    }
+
+    fn protocol(&self, security: &Security) -> &'static str {
+        match security {
+            Security::Implicit(_) => self.descriptor.protocol_in_tls,
+            Security::StartTls(_) | Security::Plain => self.descriptor.protocol,
+        }
     }
 
     /// Serves one connection in its own task.
@@ -134,10 +144,7 @@ impl Service {
         let descriptor = &self.descriptor;
         let timeouts = &shared.options.timeouts;
         let deadline = Instant::now() + timeouts.before_login_max;
-        let protocol = match security {
-            Security::Implicit(_) => descriptor.protocol_in_tls,
-            Security::StartTls(_) | Security::Plain => descriptor.protocol,
-        };
+        let protocol = self.protocol(&security);
         let reception = AcceptOptions {
             protocol,
             metrics: &shared.metrics,

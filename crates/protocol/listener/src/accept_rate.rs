@@ -1,8 +1,7 @@
 //! Bounds the CPU time that refusals take, by accepting little more than what gets in.
 //!
 //! A refusal is cheap, but a wave of them can take all of a CPU. While newcomers are being refused and the CPU is short, the
-//! listeners therefore accept at a limited rate. The others stay in the kernel's backlog, where they cost nothing. Once that is
-//! full, the kernel drops their SYNs, and they try again.
+//! listeners therefore accept at a limited rate. The others wait in a [backlog](crate::backlog), which turns away its excess.
 
 use std::time::Duration;
 
@@ -82,7 +81,7 @@ struct Period {
 
 impl AcceptRate {
     /// Returns an unlimited rate. Each period in which the CPU limits it counts as one refusal in `cpu_waits`, because the kernel does
-    /// not report those that it turns away.
+    /// not report the SYNs that it drops.
     pub(crate) fn new(cpu_waits: WaitLog) -> Self {
         Self {
             state: Mutex::default(),
@@ -98,21 +97,17 @@ impl AcceptRate {
         self.state.lock().limit
     }
 
-    /// Waits until a listener may accept another connection. Listeners take turns.
-    pub(crate) async fn pace(&self) {
-        let wait = {
-            let mut state = self.state.lock();
-            state.counts.accepted = state.counts.accepted.saturating_add(1);
-            let Some(limit) = state.limit else { return };
-            let cost = Cost::of(1, u64::from(limit / BURSTS_PER_SECOND), SECOND / BURSTS_PER_SECOND);
-            let now = self.created.elapsed();
-            let wait = state.bucket.wait(cost, now);
-            state.bucket.take(cost, now);
-            wait
-        };
-        if !wait.is_zero() {
-            sleep(wait).await;
-        }
+    /// Returns when a listener may serve another connection. Listeners take turns.
+    pub(crate) fn reserve_turn(&self) -> Instant {
+        let now = Instant::now();
+        let mut state = self.state.lock();
+        state.counts.accepted = state.counts.accepted.saturating_add(1);
+        let Some(limit) = state.limit else { return now };
+        let cost = Cost::of(1, u64::from(limit / BURSTS_PER_SECOND), SECOND / BURSTS_PER_SECOND);
+        let age = now - self.created;
+        let wait = state.bucket.wait(cost, age);
+        state.bucket.take(cost, age);
+        now + wait
     }
 
     pub(crate) fn count(&self, arrival: Arrival) {
@@ -144,7 +139,7 @@ impl AcceptRate {
             match (limit, next) {
                 (None, Some(rate)) => tracing::warn!(
                     rate,
-                    "too little CPU to refuse the excess of new connections; leaving them in the kernel's backlog"
+                    "too little CPU to refuse the excess of new connections; dropping their SYNs, or closing them without a reply"
                 ),
                 (Some(_), None) => tracing::info!("accepting new connections without a limit again"),
                 (Some(_), Some(_)) | (None, None) => {}

@@ -23,8 +23,6 @@ pub struct ConnectionLimits {
     pub before_login_per_shared_peer_max: usize,
     /// Maximum number of sessions per account and unshared address.
     pub per_account_and_peer_max: usize,
-    /// The length of the kernel's backlog with which the listeners were bound.
-    pub backlog: u32,
     /// Networks that get special treatment.
     pub networks: Networks,
 }
@@ -36,7 +34,6 @@ impl Default for ConnectionLimits {
             before_login_per_peer_max: 100,
             before_login_per_shared_peer_max: 5_000,
             per_account_and_peer_max: 40,
-            backlog: 1024,
             networks: Networks::default(),
         }
     }
@@ -70,11 +67,6 @@ impl Admission {
     #[must_use]
     pub fn networks(&self) -> &Networks {
         &self.limits.networks
-    }
-
-    /// Returns the configured length of the kernel's backlog.
-    pub(crate) fn backlog(&self) -> u32 {
-        self.limits.backlog
     }
 
     /// Admits a new connection. Returns `None` if there are too many.

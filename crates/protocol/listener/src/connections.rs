@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::{Instant, sleep_until};
 use tokio_util::task::TaskTracker;
 
 use crate::admission::{Admission, AdmissionPermit, ConnectionLimits};
+use crate::backlog::Backlog;
 use crate::client::Client;
 use crate::drain::Drain;
 use crate::error::ServeError;
@@ -20,6 +22,8 @@ use crate::stream::ByteStream;
 
 /// Back-off after a failed accept, so that running out of file descriptors does not cause a busy loop.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// How often a listener whose connections wait for their turn empties the kernel's backlog. Waking for each SYN would cost more.
+const REFILL_INTERVAL: Duration = Duration::from_millis(25);
 /// Timeout for a load balancer's PROXY header, which it sends in its first packet.
 const PROXY_HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of concurrent rejection replies, each of which may cost a TLS handshake. Further clients are
@@ -72,22 +76,38 @@ impl Connections {
     }
 
     /// Passes the new connections of a listener for users to `serve`, until shutdown. While newcomers are being refused and the CPU
-    /// is short, it leaves the excess in the kernel's backlog.
-    pub async fn accept(&self, listener: &Listener, mut serve: impl FnMut(Box<dyn ByteStream>, Peer)) {
+    /// is short, it turns away the excess, and counts that under `protocol`.
+    pub async fn accept(
+        &self,
+        listener: &Listener,
+        protocol: &'static str,
+        metrics: &ConnectionMetrics,
+        mut serve: impl FnMut(Box<dyn ByteStream>, Peer),
+    ) {
         let rate = &self.load.accept_rate;
-        let configured = self.admission.backlog();
         let accept = async {
-            let mut backlog = configured;
+            let mut backlog = Backlog::new(listener, protocol, metrics, self.load.cpu_waits());
+            let mut turn: Option<Instant> = None;
             loop {
-                rate.pace().await;
-                // The backlog is first in, first out. If it took longer to pass than clients wait, each would be about to give up when it
-                // is accepted. So it holds one second's connections.
-                let length = rate.limit().map_or(configured, |limit| limit.min(configured));
-                if std::mem::replace(&mut backlog, length) != length {
-                    listener.set_backlog(length);
+                if backlog.is_idle() {
+                    let (stream, peer) = next_connection(listener).await;
+                    backlog.push(stream, peer);
+                } else {
+                    let refill = Instant::now() + REFILL_INTERVAL;
+                    sleep_until(turn.map_or(refill, |turn| turn.min(refill))).await;
                 }
-                let (stream, peer) = next_connection(listener).await;
-                serve(stream, peer);
+                backlog.refill(rate.limit());
+                if backlog.is_empty() {
+                    turn = None;
+                }
+                while !backlog.is_empty()
+                    && *turn.get_or_insert_with(|| rate.reserve_turn()) <= Instant::now()
+                {
+                    turn = None;
+                    if let Some((stream, peer)) = backlog.pop() {
+                        serve(stream, peer);
+                    }
+                }
             }
         };
         tokio::select! {
@@ -160,7 +180,7 @@ impl Connections {
         protocol: &'static str,
         client: &Client,
     ) {
-        metrics.refused(protocol, limit);
+        metrics.refused(protocol, limit, 1);
         self.refusals.record(limit, protocol, client);
     }
 
@@ -211,7 +231,10 @@ mod tests {
         let accepting = Arc::clone(&connections);
         let mut accepts = tokio::task::JoinSet::new();
         accepts.spawn(async move {
-            accepting.accept(&listener, |_, peer| handed_over.try_send(peer).unwrap()).await;
+            let metrics = ConnectionMetrics::new(&opentelemetry::global::meter("test"));
+            accepting
+                .accept(&listener, "imap", &metrics, |_, peer| handed_over.try_send(peer).unwrap())
+                .await;
         });
         let _client = UnixStream::connect(&path).await.unwrap();
         assert_eq!(peers.recv().await, Some(Peer::Local));

@@ -11,6 +11,7 @@
 
 mod accept_rate;
 mod admission;
+mod backlog;
 mod client;
 mod connections;
 mod cpu_gate;
@@ -28,6 +29,7 @@ mod refusals;
 mod security;
 mod socket;
 mod stream;
+mod syn_gate;
 mod transport;
 
 pub use admission::{Admission, AdmissionPermit, ConnectionLimits};

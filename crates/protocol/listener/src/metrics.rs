@@ -1,5 +1,7 @@
 //! Connection metrics common to all roles. Label values come from fixed sets.
 
+use std::time::Duration;
+
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Meter};
 
@@ -9,6 +11,7 @@ use crate::limit::Limit;
 #[derive(Clone, Debug)]
 pub struct ConnectionMetrics {
     refused: Counter<u64>,
+    syn_drop_time: Counter<f64>,
     traffic: Counter<u64>,
 }
 
@@ -28,14 +31,20 @@ impl ConnectionMetrics {
     pub fn new(meter: &Meter) -> Self {
         Self {
             refused: meter.u64_counter("facteur_connections_refused").build(),
+            syn_drop_time: meter.f64_counter("facteur_syn_drop_time").build(),
             traffic: meter.u64_counter("facteur_traffic").build(),
         }
     }
 
-    /// Counts a rejected connection, labelled with the limit that it hit.
-    pub(crate) fn refused(&self, protocol: &'static str, limit: Limit) {
+    /// Counts rejected connections, labelled with the limit that they hit.
+    pub(crate) fn refused(&self, protocol: &'static str, limit: Limit, count: u64) {
         let labels = [KeyValue::new("protocol", protocol), KeyValue::new("limit", limit.label())];
-        self.refused.add(1, &labels);
+        self.refused.add(count, &labels);
+    }
+
+    /// Counts a time during which a listener dropped SYNs.
+    pub(crate) fn dropped_syns(&self, protocol: &'static str, time: Duration) {
+        self.syn_drop_time.add(time.as_secs_f64(), &[KeyValue::new("protocol", protocol)]);
     }
 
     /// Returns the traffic counter for a connection of this protocol.

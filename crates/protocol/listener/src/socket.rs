@@ -2,8 +2,10 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::os::fd::OwnedFd;
 
-use tokio::net::{TcpListener, UnixListener};
+use socket2::{SockAddr, SockRef, Socket};
+use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
 use crate::stream::ByteStream;
 
@@ -14,10 +16,10 @@ const UNSENT_BYTES_MAX: u32 = 256 * 1024;
 
 /// With a limit of one unsent byte, a socket is writable only if it has sent everything.
 #[cfg(target_os = "linux")]
-pub(crate) fn has_unsent(stream: &tokio::net::TcpStream) -> io::Result<bool> {
+pub(crate) fn has_unsent(stream: &TcpStream) -> io::Result<bool> {
     use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-    let socket = socket2::SockRef::from(stream);
+    let socket = SockRef::from(stream);
     socket.set_tcp_notsent_lowat(1)?;
     let ready = poll(&mut [PollFd::new(stream, PollFlags::OUT)], Some(&Timespec::default()));
     socket.set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
@@ -26,7 +28,7 @@ pub(crate) fn has_unsent(stream: &tokio::net::TcpStream) -> io::Result<bool> {
 
 /// A read would show the peer's FIN only after the input that precedes it.
 #[cfg(target_os = "linux")]
-pub(crate) fn has_stopped_sending(stream: &tokio::net::TcpStream) -> io::Result<bool> {
+pub(crate) fn has_stopped_sending(stream: &TcpStream) -> io::Result<bool> {
     use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
     let ready = poll(&mut [PollFd::new(stream, PollFlags::RDHUP)], Some(&Timespec::default()));
@@ -51,21 +53,28 @@ pub enum Peer {
     Local,
 }
 
+/// A connection that the runtime does not know yet, so that closing it costs little.
+pub(crate) struct Arrived {
+    socket: Socket,
+    address: SockAddr,
+}
+
+/// The SYNs that the kernel answers. It drops the others.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum SynShare {
+    All,
+    /// Chosen at random.
+    OneIn(u32),
+    None,
+}
+
 impl Listener {
     /// Waits for the next connection. Cancel-safe.
     pub(crate) async fn accept(&self) -> io::Result<(Box<dyn ByteStream>, Peer)> {
         match self {
             Self::Tcp(listener) => {
                 let (stream, address) = listener.accept().await?;
-                // Responses are written in full, so Nagle's algorithm would only delay them.
-                if let Err(error) = stream.set_nodelay(true) {
-                    tracing::debug!(%error, "failed to set TCP_NODELAY");
-                }
-                #[cfg(target_os = "linux")]
-                if let Err(error) = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX) {
-                    tracing::debug!(%error, "failed to set TCP_NOTSENT_LOWAT");
-                }
-                Ok((Box::new(stream), Peer::Network(address.ip().to_canonical())))
+                Ok(tuned(stream, address))
             }
             Self::Unix(listener) => {
                 let (stream, _) = listener.accept().await?;
@@ -74,14 +83,44 @@ impl Listener {
         }
     }
 
-    /// Changes the length of the kernel's backlog. The connections in it stay.
-    pub(crate) fn set_backlog(&self, length: u32) {
-        let socket = match self {
-            Self::Tcp(listener) => socket2::SockRef::from(listener),
-            Self::Unix(listener) => socket2::SockRef::from(listener),
-        };
-        if let Err(error) = socket.listen(i32::try_from(length).unwrap_or(i32::MAX)) {
-            tracing::debug!(%error, length, "failed to change the backlog of a listener");
+    /// Takes a connection from the kernel's backlog. Fails if that is empty.
+    pub(crate) fn try_accept(&self) -> io::Result<Arrived> {
+        let (socket, address) = self.socket().accept()?;
+        Ok(Arrived { socket, address })
+    }
+
+    /// Makes a stream of a connection of this listener.
+    pub(crate) fn register(&self, arrived: Arrived) -> io::Result<(Box<dyn ByteStream>, Peer)> {
+        let Arrived { socket, address } = arrived;
+        socket.set_nonblocking(true)?;
+        match self {
+            Self::Tcp(_) => {
+                let address = address.as_socket().ok_or(io::ErrorKind::AddrNotAvailable)?;
+                Ok(tuned(TcpStream::from_std(socket.into())?, address))
+            }
+            Self::Unix(_) => Ok((Box::new(UnixStream::from_std(OwnedFd::from(socket).into())?), Peer::Local)),
+        }
+    }
+
+    /// Sets the share of the SYNs that the kernel answers.
+    pub(crate) fn pass_syns(&self, share: SynShare) -> io::Result<()> {
+        match self {
+            #[cfg(target_os = "linux")]
+            Self::Tcp(_) => match share {
+                SynShare::All => self.socket().detach_filter(),
+                SynShare::OneIn(count) => self.socket().attach_filter(&syn_filter(u32::MAX / count)),
+                SynShare::None => self.socket().attach_filter(&syn_filter(0)),
+            },
+            #[cfg(not(target_os = "linux"))]
+            Self::Tcp(_) => Err(io::Error::other(format!("only Linux can pass {share:?}"))),
+            Self::Unix(_) => Err(io::ErrorKind::Unsupported.into()),
+        }
+    }
+
+    fn socket(&self) -> SockRef<'_> {
+        match self {
+            Self::Tcp(listener) => SockRef::from(listener),
+            Self::Unix(listener) => SockRef::from(listener),
         }
     }
 
@@ -104,4 +143,49 @@ impl Peer {
             Self::Local => IpAddr::from([127, 0, 0, 1]),
         }
     }
+}
+
+fn tuned(stream: TcpStream, address: SocketAddr) -> (Box<dyn ByteStream>, Peer) {
+    // Responses are written in full, so Nagle's algorithm would only delay them.
+    if let Err(error) = stream.set_nodelay(true) {
+        tracing::debug!(%error, "failed to set TCP_NODELAY");
+    }
+    #[cfg(target_os = "linux")]
+    if let Err(error) = SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX) {
+        tracing::debug!(%error, "failed to set TCP_NOTSENT_LOWAT");
+    }
+    (Box::new(stream), Peer::Network(address.ip().to_canonical()))
+}
+
+/// Returns a classic BPF program that passes a SYN only if a random number is below `threshold`. It passes every segment with an
+/// ACK, because handshakes that have begun must end, and accepted sockets inherit the filter.
+#[cfg(target_os = "linux")]
+fn syn_filter(threshold: u32) -> [socket2::SockFilter; 7] {
+    use socket2::SockFilter;
+
+    const LOAD_BYTE: u16 = 0x30;
+    const LOAD_WORD: u16 = 0x20;
+    const AND: u16 = 0x54;
+    const JUMP_IF_EQUAL: u16 = 0x15;
+    const JUMP_IF_AT_LEAST: u16 = 0x35;
+    const RETURN: u16 = 0x06;
+    /// The filter of a TCP socket sees the segment from its TCP header on, in both address families.
+    const FLAGS_OFFSET: u32 = 13;
+    const SYN: u32 = 0x02;
+    const ACK: u32 = 0x10;
+    /// `SKF_AD_OFF + SKF_AD_RANDOM`
+    const RANDOM_OFFSET: u32 = 0xffff_f000 + 56;
+    const DROP: u32 = 0;
+    const PASS: u32 = u32::MAX;
+
+    // A jump skips its first number of instructions if the condition holds, and otherwise its second.
+    [
+        SockFilter::new(LOAD_BYTE, 0, 0, FLAGS_OFFSET),
+        SockFilter::new(AND, 0, 0, SYN | ACK),
+        SockFilter::new(JUMP_IF_EQUAL, 0, 3, SYN),
+        SockFilter::new(LOAD_WORD, 0, 0, RANDOM_OFFSET),
+        SockFilter::new(JUMP_IF_AT_LEAST, 0, 1, threshold),
+        SockFilter::new(RETURN, 0, 0, DROP),
+        SockFilter::new(RETURN, 0, 0, PASS),
+    ]
 }

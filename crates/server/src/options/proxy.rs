@@ -54,7 +54,6 @@ pub fn connections(settings: &Settings) -> ConnectionLimits {
         before_login_per_peer_max: count(limits.preauth_connections_per_ip_max),
         before_login_per_shared_peer_max: count(limits.trusted_preauth_connections_per_ip_max),
         per_account_and_peer_max: count(limits.connections_per_user_and_ip_max),
-        backlog: settings.listen.backlog,
         networks: networks(settings),
     }
 }

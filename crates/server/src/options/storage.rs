@@ -155,8 +155,8 @@ pub fn controller(settings: &Settings, founding: Option<Box<Topology>>) -> Contr
         interval: CONTROLLER_INTERVAL,
         node_gone_after: settings.cluster.node_gone_after,
         changes_per_node_max: CHANGES_PER_NODE_MAX,
-        rebalances: settings.cluster.rebalance,
-        group_bytes_max: settings.cluster.group_bytes_max.bytes(),
+        rebalances: settings.cluster.rebalance.0,
+        group_bytes_max: settings.cluster.group_bytes_max.0.map(ByteSize::bytes),
         initial_topology: founding,
     }
 }

@@ -110,6 +110,11 @@ const fn in_seconds(metric: Metric) -> Metric {
 pub const METRICS: &[Metric] = &[
     gauge("facteur_connections", &[PROTOCOL, STATE], "Open client connections."),
     counter("facteur_connections_refused", &[PROTOCOL, ADMISSION], "Connections rejected by a limit."),
+    in_seconds(counter(
+        "facteur_syn_drop_time",
+        &[PROTOCOL],
+        "Time during which listeners had the kernel drop some or all SYNs, for lack of CPU. Each listening address counts.",
+    )),
     in_bytes(counter(
         "facteur_traffic",
         &[PROTOCOL, DIRECTION],

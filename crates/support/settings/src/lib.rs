@@ -27,6 +27,7 @@ mod node;
 mod problem;
 mod reader;
 mod redacted;
+mod role_scope;
 mod s3_login;
 mod section;
 mod sections;
@@ -50,6 +51,7 @@ pub use layers::{Override, Sources};
 pub use named::NamedValue;
 pub use node::NodeAddress;
 pub use problem::{Fault, Origin, Problem, ProblemKind};
+pub use role_scope::has_effect;
 pub use s3_login::{S3Login, aws_variable};
 pub use section::OptionInfo;
 pub use sections::{

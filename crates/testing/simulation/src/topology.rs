@@ -58,8 +58,8 @@ pub(crate) fn govern(
         interval: CONTROLLER_INTERVAL,
         node_gone_after: machine.options.node_gone_after,
         changes_per_node_max: 1,
-        rebalances: machine.options.group_bytes_max > 0,
-        group_bytes_max: machine.options.group_bytes_max,
+        rebalances: Some(machine.options.group_bytes_max > 0),
+        group_bytes_max: Some(machine.options.group_bytes_max),
         initial_topology: (placement.epoch == PlacementEpoch::default()).then(|| Box::new(founding)),
     };
     let membership = Membership {

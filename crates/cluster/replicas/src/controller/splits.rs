@@ -156,8 +156,8 @@ impl Controller {
     /// Returns whether a group is being split, or may have to be.
     pub(super) fn has_splits_ahead(&self, topology: &Topology, observed: &NodeLiveness) -> bool {
         let planner = SplitPlanner::new(topology, observed);
-        let limit =
-            if topology.next_group().is_some() { planner.limit(self.options.group_bytes_max) } else { None };
+        let bytes_max = self.replicas.growth().group_bytes_max(topology);
+        let limit = if topology.next_group().is_some() { planner.limit(bytes_max) } else { None };
         !topology.layout.splits.is_empty()
             || limit.is_some_and(|limit| !planner.is_measured() || !planner.due(limit).is_empty())
     }
@@ -168,8 +168,9 @@ impl Controller {
         topology: &'a Topology,
         observed: &'a NodeLiveness,
     ) -> Option<(SplitPlanner<'a>, u64)> {
-        let may_begin = self.options.rebalances || topology.balancing;
-        let bytes_max = if may_begin { self.options.group_bytes_max } else { 0 };
+        let growth = self.replicas.growth();
+        let may_begin = growth.rebalances(topology) || topology.balancing;
+        let bytes_max = if may_begin { growth.group_bytes_max(topology) } else { 0 };
         (bytes_max > 0 || !topology.layout.splits.is_empty())
             .then(|| (SplitPlanner::new(topology, observed), bytes_max))
     }

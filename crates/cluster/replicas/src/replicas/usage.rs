@@ -16,6 +16,7 @@ use topology::Epoch;
 use topology::{DiskSpace, DiskUsage, MoveOutcome, Topology};
 
 use super::Replicas;
+use crate::controller::Growth;
 use crate::rounds::GroupFailures;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -32,8 +33,7 @@ const STALL_TIME: Duration = Duration::from_mins(30);
 /// What this node knows of its groups' sizes. After a restart, departed bodies count as mail until they are swept.
 #[derive(Default)]
 pub(super) struct UsageState {
-    rebalances: bool,
-    group_bytes_max: u64,
+    growth: Growth,
     bodies: BTreeMap<GroupId, Bodies>,
     measurements: BTreeMap<GroupId, Measurement>,
     /// The log index of each group up to which no slot has arrived that its backup lacks.
@@ -103,7 +103,6 @@ const SCHEDULE: Schedule =
 
 struct Measuring {
     replicas: Replicas,
-    group_bytes_max: u64,
     /// The number of each group's slots, and the epoch in which they were counted.
     slot_counts: BTreeMap<GroupId, usize>,
     counted_in: Option<Epoch>,
@@ -121,10 +120,11 @@ impl Job for Measuring {
             replicas.follow_splits(&topology);
         }
         replicas.follow_bodies(&topology, &self.slot_counts);
+        let splits = replicas.growth().group_bytes_max(&topology) > 0;
         let mut failures = GroupFailures::default();
         for group in replicas.inner.groups.all() {
             let id = group.id();
-            if !group.leads() || (self.group_bytes_max == 0 && !topology.is_splitting(id)) {
+            if !group.leads() || (!splits && !topology.is_splitting(id)) {
                 replicas.inner.usage.lock().measurements.remove(&id);
             } else {
                 let slot_count = self.slot_counts.get(&id).copied().unwrap_or(0);
@@ -181,16 +181,17 @@ impl Replicas {
         saved_upto.extend(index.map(|index| (group, index)));
     }
 
+    pub(crate) fn set_growth(&self, growth: Growth) {
+        self.inner.usage.lock().growth = growth;
+    }
+
+    pub(crate) fn growth(&self) -> Growth {
+        self.inner.usage.lock().growth
+    }
+
     /// Starts the job that keeps the measurements current. It reads only local rows, so it wakes no quiesced group.
-    pub(crate) fn spawn_measuring(&self, runner: &mut Runner, rebalances: bool, group_bytes_max: u64) {
-        self.inner.usage.lock().rebalances = rebalances;
-        self.inner.usage.lock().group_bytes_max = group_bytes_max;
-        let job = Measuring {
-            replicas: self.clone(),
-            group_bytes_max,
-            counted_in: None,
-            slot_counts: BTreeMap::new(),
-        };
+    pub(crate) fn spawn_measuring(&self, runner: &mut Runner) {
+        let job = Measuring { replicas: self.clone(), counted_in: None, slot_counts: BTreeMap::new() };
         runner.spawn(SCHEDULE, job);
     }
 
@@ -199,6 +200,7 @@ impl Replicas {
         let mut behind = self.inner.groups.all();
         behind.retain(|group| self.missing_blobs(group.id(), group.replica()) != Some(0));
         let backup = self.inner.backup_health.lock().clone().unwrap_or_default();
+        let known = self.inner.known.get();
         let state = self.inner.usage.lock();
         let usage = state.measurements.iter().map(|(id, measured)| {
             let slots = measured
@@ -229,8 +231,8 @@ impl Replicas {
             behind: behind.iter().map(|group| group.id()).collect(),
             usage: usage.collect(),
             has_failing_backups: backup.is_configured && backup.problem.is_some(),
-            rebalances: state.rebalances,
-            group_bytes_max: state.group_bytes_max,
+            rebalances: known.as_ref().is_some_and(|known| state.growth.rebalances(known)),
+            group_bytes_max: known.as_ref().map_or(0, |known| state.growth.group_bytes_max(known)),
         }
     }
 

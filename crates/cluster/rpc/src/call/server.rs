@@ -14,7 +14,9 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::{Frame, FrameCodec, MESSAGE_BYTES_MAX, Method, Payload, Streamed};
 use crate::status::{reads_details, status, without_details};
-use crate::transport::{Access, Peer, Services, ShutdownSignal, awaiting_caller, record_refusal};
+use crate::transport::{
+    Access, Peer, Services, ShutdownSignal, awaiting_caller, record_refusal, record_success,
+};
 
 /// What a handler knows about a call besides its request.
 #[derive(Clone)]
@@ -141,7 +143,9 @@ impl<'a, S: Clone + Send + Sync + 'static> Service<'a, S> {
             Box::pin(async move {
                 let request = Q::receive(frames).await.map_err(as_bad_request)?;
                 let response = handler(state, context, request).await;
-                Ok(Response::new(response.inspect_err(|error| record_refusal(&error.0))?.send()))
+                let response = response.inspect_err(|error| record_refusal(&error.0))?;
+                record_success();
+                Ok(Response::new(response.send()))
             })
         };
         self.insert(method.path, access, Arc::new(handler))

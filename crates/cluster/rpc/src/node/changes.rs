@@ -18,7 +18,9 @@ use crate::generated::node as proto;
 use crate::generated::node::change_answer::Outcome;
 use crate::multiplexer::{NumberedResponse, serve_multiplexed};
 use crate::status::{decoded, store_error};
-use crate::transport::{Access, Services, current_trace_context, multiplexed_span, record_refusal};
+use crate::transport::{
+    Access, Services, current_trace_context, multiplexed_span, record_refusal, record_success,
+};
 use crate::wire::Wire;
 
 impl NodeClient {
@@ -74,7 +76,12 @@ async fn serve_changes(
         let result = submit_to_node(Arc::clone(&node), Arc::clone(&presenter), change, envelope.contents);
         // Spawn a task per change so that none blocks another. It is aborted when the stream ends.
         let mut task = JoinSet::new();
-        task.spawn(result.inspect_err(|error| record_refusal(&error.0)).instrument(span));
+        task.spawn(
+            result
+                .inspect_ok(|_| record_success())
+                .inspect_err(|error| record_refusal(&error.0))
+                .instrument(span),
+        );
         async move {
             let result = match task.join_next().await {
                 Some(Ok(result)) => result.map_err(|error| store_error(&error.into())),

@@ -4,8 +4,8 @@ use std::collections::HashMap;
 
 use futures::{Stream, StreamExt};
 use mailstore::{ErrorKind, StoreError};
-use tonic::Status;
 use tonic::metadata::MetadataMap;
+use tonic::{Code, Status};
 use trace_context::{TRACEPARENT, TraceContext};
 use tracing::Span;
 use tracing::field::Empty;
@@ -49,9 +49,15 @@ pub(crate) fn multiplexed_span(method: &'static str, sent: &HashMap<String, Stri
     serving_span(method, sent.get(TRACEPARENT).map(String::as_str))
 }
 
+/// Records in the span of the incoming call that its handler has succeeded.
+pub(crate) fn record_success() {
+    Span::current().record("rpc.status_code", code_name(Code::Ok));
+}
+
 /// Records a refusal in the span of the incoming call. Neither a redirect nor the client's mistake is an error.
 pub(crate) fn record_refusal(status: &Status) {
     let span = Span::current();
+    span.record("rpc.status_code", code_name(status.code()));
     span.record("rpc.response.status_code", tracing::field::debug(status.code()));
     let error = store_error(status);
     let error_type = match error.kind() {
@@ -77,7 +83,30 @@ pub(crate) fn awaiting_caller<S: Stream + Unpin>(mut frames: S) -> impl Stream<I
 
 fn serving_span(method: &str, traceparent: Option<&str>) -> Span {
     // The path is one of our methods, so its cardinality is bounded.
-    tracing::debug_span!(parent: None, "rpc.serve", method, traceparent, rpc.response.status_code = Empty, "error.type" = Empty)
+    tracing::debug_span!(parent: None, "rpc.serve", method, traceparent, rpc.status_code = Empty, rpc.response.status_code = Empty, "error.type" = Empty)
+}
+
+/// Returns the name that gRPC's specification gives a code.
+fn code_name(code: Code) -> &'static str {
+    match code {
+        Code::Ok => "OK",
+        Code::Cancelled => "CANCELLED",
+        Code::Unknown => "UNKNOWN",
+        Code::InvalidArgument => "INVALID_ARGUMENT",
+        Code::DeadlineExceeded => "DEADLINE_EXCEEDED",
+        Code::NotFound => "NOT_FOUND",
+        Code::AlreadyExists => "ALREADY_EXISTS",
+        Code::PermissionDenied => "PERMISSION_DENIED",
+        Code::ResourceExhausted => "RESOURCE_EXHAUSTED",
+        Code::FailedPrecondition => "FAILED_PRECONDITION",
+        Code::Aborted => "ABORTED",
+        Code::OutOfRange => "OUT_OF_RANGE",
+        Code::Unimplemented => "UNIMPLEMENTED",
+        Code::Internal => "INTERNAL",
+        Code::Unavailable => "UNAVAILABLE",
+        Code::DataLoss => "DATA_LOSS",
+        Code::Unauthenticated => "UNAUTHENTICATED",
+    }
 }
 
 fn traceparent() -> Option<String> {

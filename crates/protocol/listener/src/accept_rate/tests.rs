@@ -30,11 +30,14 @@ impl Wave {
         let listener = Arc::clone(&rate);
         let counted = Arc::clone(&outcomes);
         tasks.spawn(async move {
-            let began = tokio::time::Instant::now();
+            let began = Instant::now();
             let mut storage = TokenBucket::default();
             for number in 0..=u32::MAX {
                 tokio::time::sleep_until(began + Duration::from_micros(500) * number).await;
-                listener.pace().await;
+                let turn = listener.reserve_turn();
+                if turn > Instant::now() {
+                    tokio::time::sleep_until(turn).await;
+                }
                 if storage.try_take(Cost::of(1, capacity / 2, SECOND / 2), began.elapsed()) {
                     served_as.iter().for_each(|&arrival| listener.count(arrival));
                     counted.lock().served += 1;

@@ -122,11 +122,11 @@ fn spawn_tasks(running: &RunningNode) -> JoinSet<()> {
     let slots = topology::SlotMap::even(2);
     let founding = replicas.placement().initial_topology(ClusterId([1; 16]), slots, 3);
     let options = ControllerOptions {
-        group_bytes_max: 0,
+        group_bytes_max: Some(0),
         interval: Duration::from_millis(200),
         node_gone_after: Duration::MAX,
         changes_per_node_max: 1,
-        rebalances: false,
+        rebalances: Some(false),
         initial_topology: Some(Box::new(founding)),
     };
     let mut work = JoinSet::new();

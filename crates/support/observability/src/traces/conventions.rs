@@ -19,8 +19,14 @@ const STORAGE_WAIT: &str = "storage.wait";
 pub const ADDRESS_FIELDS: &[&str] = &["user.name", "client.address"];
 
 /// The fields of spans that log lines omit.
-pub const TRACE_ONLY_FIELDS: &[&str] =
-    &["user.name", "client.address", "error.type", "rpc.response.status_code", TRACEPARENT];
+pub const TRACE_ONLY_FIELDS: &[&str] = &[
+    "user.name",
+    "client.address",
+    "error.type",
+    "rpc.status_code",
+    "rpc.response.status_code",
+    TRACEPARENT,
+];
 
 /// Returns the kind of a span that is part of traces. `docs/operate/opentelemetry.md` lists them.
 pub fn kind_of(metadata: &Metadata<'_>) -> Option<SpanKind> {

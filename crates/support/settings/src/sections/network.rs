@@ -67,7 +67,7 @@ section! {
         /// Like `jmap.trusted_proxies`, but also for autoconfiguration and the REST API.
         http_trusted_proxies: Vec<IpNet> = "";
         /// TCP listen backlog of each listener.
-        backlog: u32 = "1024" in "1" to "65535";
+        backlog: u32 = "4096" in "1" to "65535";
     }
 }
 

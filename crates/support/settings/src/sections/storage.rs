@@ -17,7 +17,7 @@ section! {
         /// engine of the existing tables. Without any it is fjall, or sled if the memory budget is too small for fjall.
         engine: TableEngine = "auto";
         /// Initial number of Raft groups for mail. Must match on the nodes that bootstrap a cluster. Leave it unchanged
-        /// afterwards: groups split as they grow, if `cluster.group_bytes_max` is set.
+        /// afterwards: groups split as they grow.
         groups: u32 = "16" in "1" to "1024";
         /// Number of shards of the key-value store, each a separate engine instance. fjall always has one.
         kv_shards: u32 = "8" in "1" to "64";
@@ -110,11 +110,13 @@ section! {
         /// Number of voters per group in a new cluster, given enough nodes: 1, 3 or 5.
         voters: u32 = "3" in "1" to "5";
         /// Whether the cluster balances its disks, relieves a filling one and splits large groups by itself. Otherwise run
-        /// `facteur layout apply`. Must match on all storage nodes.
-        rebalance: bool = "false";
-        /// Size of a group's mail above which the group splits; 0 disables splits, and 500GiB suits most sites. A smaller
-        /// group splits too if it exceeds 1 GiB and a third of the mail per storage node. Must match on all storage nodes.
-        group_bytes_max: ByteSize = "0";
+        /// `facteur layout apply`. "auto" is true, once an upgrade from a release without that default is finalized. Must match on all
+        /// storage nodes.
+        rebalance: Auto<bool> = "auto";
+        /// Size of a group's mail above which the group splits; 0 disables splits. A smaller group splits too if it exceeds 1 GiB and
+        /// a third of the mail per storage node. "auto" is 500GiB, but 0 for a single storage node, and until an upgrade from a release
+        /// without that default is finalized. Must match on all storage nodes.
+        group_bytes_max: Auto<ByteSize> = "auto";
         /// Whether a pod that starts with an empty volume replaces the node of its name by itself, once every group has a healthy
         /// quorum without that node. No effect outside Kubernetes, where an empty directory may be an unmounted disk.
         replace_lost_volume: bool = "false";
