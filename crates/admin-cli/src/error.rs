@@ -407,6 +407,10 @@ fn exit_of_topology(rejection: topology::Rejection) -> Exit {
         | Refusal::NoSuchSite
         | Refusal::SiteExists
         | Refusal::RemoteNode
+        | Refusal::NoSuchInvitation
+        | Refusal::InvitationUsed
+        | Refusal::NameTaken
+        | Refusal::NameRefused
         | Refusal::NoChange => Exit::Data,
     }
 }

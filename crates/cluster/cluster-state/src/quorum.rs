@@ -92,6 +92,7 @@ impl ClusterState {
             | Command::Begin
             | Command::ForceSingleNode(_)
             | Command::AdmitNode(_)
+            | Command::Enrol(_)
             | Command::SetLacksScram(_)
             | Command::MarkDomainsIndexed
             | Command::MarkDomainsLinked

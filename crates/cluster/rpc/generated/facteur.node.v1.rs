@@ -2858,6 +2858,128 @@ pub mod emails {
         super::EncodedResponse,
     > = Method::new("/facteur.node.v1.Emails/ChangeSubmission");
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InviteRequest {
+    /// The name of a mail host, or `host:port` of a storage node.
+    #[prost(string, tag = "1")]
+    pub host: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub is_storage: bool,
+    #[prost(uint64, optional, tag = "3")]
+    pub node_id: ::core::option::Option<u64>,
+    #[prost(string, optional, tag = "4")]
+    pub zone: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub site: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InviteResponse {
+    /// The name of the new process.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The inviter's `host:port`; empty for a standalone server.
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub authorities: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub certificate: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub key: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JoinRequest {
+    /// Random, and the same whenever this machine repeats the call.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub secret: ::prost::bytes::Bytes,
+    /// For a mail host's proxy, LMTP and server certificates, each a DER SubjectPublicKeyInfo.
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub public_keys: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct JoinResponse {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub settings: ::prost::alloc::vec::Vec<JoinSetting>,
+    /// The files that the settings name.
+    #[prost(message, repeated, tag = "3")]
+    pub files: ::prost::alloc::vec::Vec<JoinFile>,
+    /// The files of `tls.ca_dir`.
+    #[prost(message, repeated, tag = "4")]
+    pub credentials: ::prost::alloc::vec::Vec<JoinFile>,
+    /// The topology, for a storage node.
+    #[prost(bytes = "bytes", optional, tag = "5")]
+    pub topology: ::core::option::Option<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JoinSetting {
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// TOML, or with `is_file` a path below the directory of the settings file.
+    #[prost(string, tag = "2")]
+    pub value: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub is_file: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JoinFile {
+    /// A relative path.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub content: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RenewRequest {
+    /// The caller's `ca.pem`.
+    #[prost(string, tag = "1")]
+    pub authorities: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub certificates: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// From a caller that has the key of an outgoing CA: a certificate that it has just issued, for its name in the role `invited`.
+    #[prost(string, optional, tag = "3")]
+    pub key_proof: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RenewResponse {
+    /// The node's `ca.pem`; absent if it has no CA key.
+    #[prost(string, optional, tag = "1")]
+    pub authorities: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "2")]
+    pub ca_key: ::core::option::Option<::prost::alloc::string::String>,
+    /// Each has the subject and the key of one in the request.
+    #[prost(string, repeated, tag = "3")]
+    pub certificates: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RotationRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RotationResponse {
+    #[prost(string, repeated, tag = "1")]
+    pub lagging: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Gives new machines their keys and settings, and renews certificates. Only a storage node with the CA's key can. All
+/// certificates and private keys are PEM.
+pub mod enrolment {
+    use crate::call::Method;
+    /// Creates an invitation. For administrators.
+    pub const INVITE: Method<super::InviteRequest, super::InviteResponse> = Method::new(
+        "/facteur.node.v1.Enrolment/Invite",
+    );
+    /// Redeems the invitation with whose certificate the caller has connected.
+    pub const JOIN: Method<super::JoinRequest, super::JoinResponse> = Method::new(
+        "/facteur.node.v1.Enrolment/Join",
+    );
+    /// Reports a process's certificates, and returns those that were due.
+    pub const RENEW: Method<super::RenewRequest, super::RenewResponse> = Method::new(
+        "/facteur.node.v1.Enrolment/Renew",
+    );
+    /// Names the processes for which the next step of a CA rotation has to wait. For administrators.
+    pub const ROTATION: Method<super::RotationRequest, super::RotationResponse> = Method::new(
+        "/facteur.node.v1.Enrolment/Rotation",
+    );
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PingRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -22,6 +22,7 @@ mod clocks;
 mod cluster_admin;
 mod content;
 mod control;
+mod enrolment;
 mod generated;
 mod layout_report;
 mod links;
@@ -47,6 +48,10 @@ pub use content::{ContentClient, ContentHandler, ContentPiece, ContentRequest, F
 pub use control::{
     CertificateView, ControlClient, DiskView, Generation, GroupControl, GroupView, MemberView, MembershipId,
     ReplicaProgress,
+};
+pub use enrolment::{
+    EnrolmentClient, EnrolmentError, EnrolmentHandler, InviteRequest, IssuedInvitation, JoinFile, JoinGrant,
+    JoinRequest, JoinSetting, RenewRequest, Renewal,
 };
 pub use layout_report::{LayoutReport, SlotUsage, StuckAccount, UsageReport};
 pub use links::{Link, Links, NodeAddresses};

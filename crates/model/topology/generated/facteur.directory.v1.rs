@@ -61,6 +61,8 @@ pub struct Directory {
     /// Since when a cluster that was upgraded to feature level 16 records the use of accounts.
     #[prost(uint64, optional, tag = "24")]
     pub use_watched_since: ::core::option::Option<u64>,
+    #[prost(message, optional, tag = "25")]
+    pub enrolment: ::core::option::Option<Enrolment>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Sites {
@@ -212,7 +214,7 @@ pub struct SlotRange {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -298,6 +300,8 @@ pub mod command {
         Layout(super::LayoutStep),
         #[prost(uint64, tag = "37")]
         WatchUse(u64),
+        #[prost(message, tag = "38")]
+        Enrol(super::EnrolmentStep),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -772,6 +776,77 @@ pub struct NewSplit {
     #[prost(uint64, repeated, tag = "2")]
     pub nodes: ::prost::alloc::vec::Vec<u64>,
 }
+/// Who may get certificates from the cluster's CA.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Enrolment {
+    #[prost(message, repeated, tag = "1")]
+    pub invitations: ::prost::alloc::vec::Vec<Invitation>,
+    /// The mail hosts that have joined, or renewed a certificate.
+    #[prost(string, repeated, tag = "2")]
+    pub mail_hosts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The names that get no more certificates.
+    #[prost(string, repeated, tag = "3")]
+    pub refused: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Invitation {
+    /// The name in the invitation's certificate.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// The name of the new process.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// Absent for a mail host.
+    #[prost(string, optional, tag = "3")]
+    pub address: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    pub zone: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub site: ::core::option::Option<::prost::alloc::string::String>,
+    /// Milliseconds since 1970.
+    #[prost(uint64, tag = "6")]
+    pub expires: u64,
+    /// The hash of the secret of the machine that has redeemed it.
+    #[prost(string, optional, tag = "7")]
+    pub redeemed_by: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EnrolmentStep {
+    #[prost(oneof = "enrolment_step::Kind", tags = "1, 2, 3, 4, 5")]
+    pub kind: ::core::option::Option<enrolment_step::Kind>,
+}
+/// Nested message and enum types in `EnrolmentStep`.
+pub mod enrolment_step {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(message, tag = "1")]
+        Invite(super::NewInvitation),
+        #[prost(message, tag = "2")]
+        Redeem(super::Redemption),
+        #[prost(string, tag = "3")]
+        AddMailHost(::prost::alloc::string::String),
+        #[prost(string, tag = "4")]
+        Refuse(::prost::alloc::string::String),
+        #[prost(string, tag = "5")]
+        Allow(::prost::alloc::string::String),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NewInvitation {
+    #[prost(message, optional, tag = "1")]
+    pub invitation: ::core::option::Option<Invitation>,
+    #[prost(uint64, tag = "2")]
+    pub now: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Redemption {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub machine: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub now: u64,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum NodeState {
@@ -884,6 +959,10 @@ pub enum Rejection {
     NoSuchSite = 25,
     SiteExists = 26,
     RemoteNode = 27,
+    NoSuchInvitation = 28,
+    InvitationUsed = 29,
+    NameTaken = 30,
+    NameRefused = 31,
 }
 impl Rejection {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -919,6 +998,10 @@ impl Rejection {
             Self::NoSuchSite => "REJECTION_NO_SUCH_SITE",
             Self::SiteExists => "REJECTION_SITE_EXISTS",
             Self::RemoteNode => "REJECTION_REMOTE_NODE",
+            Self::NoSuchInvitation => "REJECTION_NO_SUCH_INVITATION",
+            Self::InvitationUsed => "REJECTION_INVITATION_USED",
+            Self::NameTaken => "REJECTION_NAME_TAKEN",
+            Self::NameRefused => "REJECTION_NAME_REFUSED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -951,6 +1034,10 @@ impl Rejection {
             "REJECTION_NO_SUCH_SITE" => Some(Self::NoSuchSite),
             "REJECTION_SITE_EXISTS" => Some(Self::SiteExists),
             "REJECTION_REMOTE_NODE" => Some(Self::RemoteNode),
+            "REJECTION_NO_SUCH_INVITATION" => Some(Self::NoSuchInvitation),
+            "REJECTION_INVITATION_USED" => Some(Self::InvitationUsed),
+            "REJECTION_NAME_TAKEN" => Some(Self::NameTaken),
+            "REJECTION_NAME_REFUSED" => Some(Self::NameRefused),
             _ => None,
         }
     }

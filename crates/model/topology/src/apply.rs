@@ -125,6 +125,7 @@ impl Topology {
                 self.is_rolled_back &= self.backup.claim == claim;
             }
             Command::Layout(step) => self.step_layout(step)?,
+            Command::Enrol(step) => self.enrol(step)?,
             Command::MarkDomainsLinked => self.has_domain_links = true,
             Command::WatchUse(since) => self.use_watch = self.use_watch.or(Some(since)),
             Command::IssueApiToken(issuer, token) => self.issue_api_token(issuer, token)?,
@@ -176,6 +177,7 @@ impl Topology {
             feature_level_max: announcement.feature_level_max,
             version: announcement.version,
         };
+        self.enrolment.invitations.remove(&node.name);
         self.nodes.insert(id, node);
         Ok(id)
     }

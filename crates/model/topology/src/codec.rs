@@ -5,6 +5,7 @@
 
 mod backup_state;
 mod commands;
+mod enrolment;
 mod sites;
 mod state;
 

@@ -9,6 +9,7 @@ use mailstore::time::Timestamp;
 use crate::api_tokens::{ApiToken, ApiTokenHash};
 use crate::backup_state::BackupStep;
 use crate::bucket_claim::{ClaimToken, RecallStep};
+use crate::enrolment::EnrolmentStep;
 use crate::feature_level::FeatureLevel;
 use crate::layout::LayoutStep;
 use crate::model::{ChangeReason, DiskId, Epoch, NodeState, Topology};
@@ -118,6 +119,8 @@ pub enum Command {
     Backup(BackupStep),
     /// Changes [`Topology::layout`].
     Layout(LayoutStep),
+    /// Changes [`Topology::enrolment`].
+    Enrol(EnrolmentStep),
 }
 
 /// What the leader of the topology must know about a command before it proposes that.
@@ -168,6 +171,13 @@ impl Command {
             | Self::AbandonChange(_)
             | Self::MarkGroupInitialized(_)
             | Self::ForceSingleNode(_) => (ANY, Internal),
+            Self::Enrol(EnrolmentStep::Refuse(_)) => (FeatureLevel::INVITATIONS, Revoking),
+            Self::Enrol(
+                EnrolmentStep::Invite { .. }
+                | EnrolmentStep::Redeem { .. }
+                | EnrolmentStep::AddMailHost(_)
+                | EnrolmentStep::Allow(_),
+            ) => (FeatureLevel::INVITATIONS, Direct),
             Self::MarkRolledBack => (FeatureLevel::TAKEOVERS, Direct),
             Self::TakeOver(_) => (FeatureLevel::TAKEOVERS, Internal),
             Self::ChangeSites(SiteChange::Remove(_) | SiteChange::Finish(_)) => {
@@ -319,6 +329,20 @@ pub enum Rejection {
     /// A voter was to be placed outside the primary site.
     #[error("the node is not in the primary site, so it takes no voter")]
     RemoteNode,
+    /// The invitation has expired or was replaced.
+    #[error("the invitation has expired, or a newer one has replaced it; run `facteur node invite` again")]
+    NoSuchInvitation,
+    /// Another machine has redeemed the invitation.
+    #[error("the invitation has already been used; run `facteur node invite` again")]
+    InvitationUsed,
+    /// A member or another machine's invitation has the name.
+    #[error(
+        "a storage node or an invitation has this node ID; run `facteur node replace NAME` first if its disk is lost"
+    )]
+    NameTaken,
+    /// The operator has refused the name.
+    #[error("the name is refused certificates; `facteur node refuse NAME --undo` allows it again")]
+    NameRefused,
 }
 
 /// The reply to a successful command.

@@ -14,6 +14,8 @@ impl FeatureLevel {
     /// The level of version 0.6.0, below which no mail is served. Storage nodes raise an older cluster to it by themselves.
     pub const FLOOR: Self = Self(16);
 
+    /// Machines join by invitation, and the topology records whose certificates are renewed.
+    pub const INVITATIONS: Self = Self(17);
     /// A cluster balances and splits unless its settings say otherwise.
     pub const GROWTH_BY_DEFAULT: Self = Self(17);
     /// An account records its last use, and the topology since when that is so.

@@ -14,6 +14,7 @@ mod bucket_claim;
 mod catch_up;
 pub mod codec;
 mod command;
+mod enrolment;
 mod feature_level;
 mod hold;
 mod layout;
@@ -46,6 +47,7 @@ pub use backup_state::{BackupState, BackupStep, Fork, ForkPoint, Forks, Predeces
 pub use bucket_claim::{BucketClaim, ClaimToken, OffloadPhase, RecallStep};
 pub use catch_up::{Awaited, CatchUpJob, CatchUpStep};
 pub use command::{Admission, Announcement, Command, CommandApplied, Properties, Rejection};
+pub use enrolment::{Enrolment, EnrolmentStep, Invitation};
 pub use feature_level::FeatureLevel;
 pub use hold::Hold;
 pub use layout::{LayoutState, LayoutStep};

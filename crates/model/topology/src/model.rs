@@ -12,6 +12,7 @@ use mailstore::time::Timestamp;
 use crate::api_tokens::{ApiToken, ApiTokenHash};
 use crate::backup_state::BackupState;
 use crate::bucket_claim::BucketClaim;
+use crate::enrolment::Enrolment;
 use crate::feature_level::FeatureLevel;
 use crate::layout::LayoutState;
 use crate::moves::SlotMove;
@@ -86,6 +87,8 @@ pub struct Topology {
     pub layout: LayoutState,
     /// When a node first saw [`FeatureLevel::LAST_USE`] after an upgrade; see [`Topology::use_watched_since`].
     pub use_watch: Option<Timestamp>,
+    /// The invitations, and whose certificates the cluster renews.
+    pub enrolment: Enrolment,
 }
 
 impl Topology {

@@ -52,6 +52,7 @@ pub(crate) fn one_node(groups: u32) -> Topology {
         has_domain_index: false,
         has_domain_links: false,
         use_watch: None,
+        enrolment: Default::default(),
         layout: Default::default(),
         api_tokens: Default::default(),
         bucket_claim: Default::default(),

@@ -7,7 +7,7 @@
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use rcgen::{KeyPair, PublicKeyData};
 
@@ -15,7 +15,7 @@ use crate::certificate::{self, CertificatePem};
 use crate::error::TlsError;
 use crate::files::{self, Visibility};
 use crate::local_ca::{CA_NAME, CA_VALIDITY, LocalCa, paths, read_pem};
-use crate::pki::{CertificateAuthority, Validity};
+use crate::pki::{BACKDATED, CertificateAuthority, Validity};
 
 /// The successor's key until it is activated.
 const NEXT_KEY: &str = "ca-next.key";
@@ -35,10 +35,12 @@ impl LocalCa {
             return Err(TlsError::PredecessorTrusted);
         }
         // A successor whose certificate is not in `ca.pem` was never distributed, so it can be overwritten.
-        let validity = Validity { issued: now, lasts: CA_VALIDITY };
+        let own = CertificateAuthority::from_pem(&current)?;
+        // Processes tell a successor from a predecessor by its later start.
+        let issued = now.max(own.lifetime()?.begins + BACKDATED + Duration::from_secs(1));
+        let validity = Validity { issued, lasts: CA_VALIDITY };
         let next = CertificateAuthority::create(CA_NAME, validity)?.to_pem();
         files::replace(&next_key(directory), next.key.as_bytes(), Visibility::Owner)?;
-        let own = CertificateAuthority::from_pem(&current)?;
         trust(directory, &[own.certificate_pem(), &next.chain])
     }
 

@@ -36,6 +36,12 @@ impl CertificateFiles {
     pub fn ocsp(&self) -> PathBuf {
         self.chain.with_extension("ocsp")
     }
+
+    /// Returns the certificate's validity period, if both files are readable and belong together.
+    pub fn lifetime_with_key(&self) -> Option<Lifetime> {
+        let pem = crate::local_ca::read_pem(self).ok()?;
+        Some(ServedCertificate::from_pem(pem.chain.as_bytes(), pem.key.as_bytes()).ok()?.lifetime)
+    }
 }
 
 /// A certificate chain and its private key as PEM text. The key is zeroized on drop and never printed.

@@ -170,6 +170,16 @@ impl ClusterTls {
         self.reload_if_changed()
     }
 
+    /// Makes the next reload read the trusted CAs from this file.
+    pub fn trust_from(&self, authorities: &Path) {
+        let mut source = self.source.lock();
+        let (files, known) = &mut *source;
+        if files.authorities != authorities {
+            files.authorities = authorities.to_owned();
+            known.clear();
+        }
+    }
+
     /// Fails if a peer that trusts the same CAs would reject this process's certificate, other than for its validity
     /// period.
     pub fn check_own_certificate(&self) -> Result<(), TlsError> {

@@ -22,11 +22,13 @@ pub enum Role {
     Lmtp,
     /// Administers the cluster.
     Admin,
+    /// Has an invitation, whose ID is its name; can only redeem that.
+    Invited,
 }
 
 impl Role {
     /// All roles.
-    pub const ALL: [Self; 4] = [Self::Proxy, Self::Storage, Self::Lmtp, Self::Admin];
+    pub const ALL: [Self; 5] = [Self::Proxy, Self::Storage, Self::Lmtp, Self::Admin, Self::Invited];
 
     /// Returns the name used in certificates.
     pub fn as_str(self) -> &'static str {
@@ -35,6 +37,7 @@ impl Role {
             Self::Storage => "storage",
             Self::Lmtp => "lmtp",
             Self::Admin => "admin",
+            Self::Invited => "invited",
         }
     }
 }

@@ -39,6 +39,7 @@ mod reload;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod trusted_cas;
 
 pub use binding::ChannelBindings;
 pub use certificate::{CertificateFiles, CertificatePem};
@@ -59,3 +60,4 @@ pub use peer_certificate::PeerCertificate;
 pub use provider::init;
 pub use reload::Reload;
 pub use stream::TlsStream;
+pub use trusted_cas::{IssuedCertificate, TrustedCas};

@@ -15,7 +15,8 @@ use crate::certificate::{
 use crate::error::TlsError;
 use crate::files::{self, Visibility};
 use crate::identity::PeerIdentity;
-use crate::pki::{CertificateAuthority, Validity};
+use crate::pki::{CertificateAuthority, Subject, Validity};
+use crate::trusted_cas::IssuedCertificate;
 
 /// Users import the CA into their mail clients manually, so it must be long-lived.
 pub(crate) const CA_VALIDITY: Duration = Duration::from_secs(20 * 365 * 24 * 60 * 60);
@@ -76,6 +77,32 @@ impl LocalCa {
             issued: self.issued.clone(),
             authority: CertificateAuthority::from_pem(&read_pem(&paths(&self.directory, "ca"))?)?,
         })
+    }
+
+    /// Loads the CA in `directory`. Never generates one.
+    ///
+    /// # Errors
+    /// Fails if the CA is missing or corrupt.
+    pub fn load(directory: &Path) -> Result<Self, TlsError> {
+        let authority = CertificateAuthority::from_pem(&read_pem(&paths(directory, "ca"))?)?;
+        Ok(Self { directory: directory.to_owned(), issued: directory.to_owned(), authority })
+    }
+
+    /// Issues a certificate with the usual lifetime for another process's public key, and stores nothing.
+    pub fn certify(&self, subject: &Subject, public_key: &[u8], now: SystemTime) -> Result<String, TlsError> {
+        let lasts = CERTIFICATE_VALIDITY.min(self.authority.lifetime()?.left(now));
+        self.authority.certify(subject, public_key, Validity { issued: now, lasts })
+    }
+
+    /// Returns whether this CA should renew another process's certificate: its own within 60 days of expiry, and one of a
+    /// predecessor at once. It leaves those of other issuers alone.
+    pub fn should_renew(&self, certificate: &IssuedCertificate, now: SystemTime) -> Result<bool, TlsError> {
+        let own = self.authority.lifetime()?;
+        if !self.authority.certificate_pem().contains(certificate.issuer_pem.trim()) {
+            return Ok(certificate.has_local_issuer && certificate.issuer_lifetime.begins <= own.begins);
+        }
+        let ends = certificate.lifetime.ends;
+        Ok(ends <= now + RENEWED_BEFORE_EXPIRY && ends < own.ends)
     }
 
     /// Writes issued certificates to another directory, for a CA in a read-only one such as a mounted secret.
@@ -250,7 +277,7 @@ impl LocalCa {
 }
 
 /// Returns the names for a mail server's certificate: these plus the loopback names.
-fn server_names(names: &[String]) -> Vec<String> {
+pub(crate) fn server_names(names: &[String]) -> Vec<String> {
     let loopback = ["localhost", "127.0.0.1", "::1"].map(String::from);
     let others = names.iter().filter(|name| !loopback.contains(name));
     loopback.iter().chain(others).cloned().collect()

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use rcgen::string::Ia5String;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, PublicKeyData, SanType,
+    KeyUsagePurpose, PublicKeyData, SanType, SubjectPublicKeyInfo,
 };
 use zeroize::Zeroizing;
 
@@ -16,7 +16,7 @@ use crate::identity::PeerIdentity;
 use crate::lifetime::Lifetime;
 
 /// Allowance for clocks that run behind ours.
-const BACKDATED: Duration = Duration::from_secs(60 * 60);
+pub(crate) const BACKDATED: Duration = Duration::from_secs(60 * 60);
 
 /// The validity period of a certificate to be issued.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,11 +81,7 @@ impl CertificateAuthority {
 
     /// Issues a certificate for a mail server under these names, DNS names or IP addresses.
     pub fn issue_server(&self, names: &[String], validity: Validity) -> Result<CertificatePem, TlsError> {
-        let common_name = names.first().map_or("facteur", String::as_str);
-        let mut parameters = parameters(common_name, validity);
-        parameters.subject_alt_names = names.iter().map(|name| host_name(name)).collect::<Result<_, _>>()?;
-        parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-        self.sign(parameters)
+        self.sign(Subject::MailServer(names.to_vec()).parameters(validity)?)
     }
 
     /// Issues a client certificate for logging in as `address`.
@@ -102,19 +98,86 @@ impl CertificateAuthority {
         identity: &PeerIdentity,
         validity: Validity,
     ) -> Result<CertificatePem, TlsError> {
-        let mut parameters = parameters(&identity.to_string(), validity);
-        parameters.subject_alt_names = vec![SanType::URI(ia5(&identity.to_string())?)];
-        parameters.extended_key_usages =
-            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        self.sign(parameters)
+        self.sign(Subject::Process(identity.clone()).parameters(validity)?)
     }
 
-    fn sign(&self, mut parameters: CertificateParams) -> Result<CertificatePem, TlsError> {
+    /// Issues a certificate, as PEM, for a key that stays with its owner. `public_key` is a DER SubjectPublicKeyInfo.
+    pub fn certify(
+        &self,
+        subject: &Subject,
+        public_key: &[u8],
+        validity: Validity,
+    ) -> Result<String, TlsError> {
+        self.sign_key(subject.parameters(validity)?, &SubjectPublicKeyInfo::from_der(public_key)?)
+    }
+
+    fn sign(&self, parameters: CertificateParams) -> Result<CertificatePem, TlsError> {
         let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+        Ok(CertificatePem {
+            chain: self.sign_key(parameters, &key)?,
+            key: Zeroizing::new(key.serialize_pem()),
+        })
+    }
+
+    fn sign_key(
+        &self,
+        mut parameters: CertificateParams,
+        key: &impl PublicKeyData,
+    ) -> Result<String, TlsError> {
         parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         parameters.use_authority_key_identifier_extension = true;
-        let certificate = parameters.signed_by(&key, &self.issuer)?;
-        Ok(CertificatePem { chain: certificate.pem(), key: Zeroizing::new(key.serialize_pem()) })
+        Ok(parameters.signed_by(key, &self.issuer)?.pem())
+    }
+}
+
+/// Whom a certificate names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Subject {
+    /// A cluster process in one role.
+    Process(PeerIdentity),
+    /// The server that mail clients see, under these DNS names and IP addresses.
+    MailServer(Vec<String>),
+}
+
+impl Subject {
+    /// Returns the subject for the mail server of a host, which also has the loopback names.
+    pub fn mail_server(host: &str) -> Self {
+        Self::MailServer(crate::local_ca::server_names(&[host.to_owned()]))
+    }
+
+    fn parameters(&self, validity: Validity) -> Result<CertificateParams, TlsError> {
+        match self {
+            Self::Process(identity) => {
+                let mut parameters = parameters(&identity.to_string(), validity);
+                parameters.subject_alt_names = vec![SanType::URI(ia5(&identity.to_string())?)];
+                parameters.extended_key_usages =
+                    vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+                Ok(parameters)
+            }
+            Self::MailServer(names) => {
+                let mut parameters = parameters(names.first().map_or("facteur", String::as_str), validity);
+                parameters.subject_alt_names =
+                    names.iter().map(|name| host_name(name)).collect::<Result<_, _>>()?;
+                parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+                Ok(parameters)
+            }
+        }
+    }
+}
+
+/// A key that another process is to [certify](CertificateAuthority::certify).
+pub struct NewKey {
+    /// The private key as PEM.
+    pub private: Zeroizing<String>,
+    /// The public key as a DER SubjectPublicKeyInfo.
+    pub public: Vec<u8>,
+}
+
+impl NewKey {
+    /// Generates a P-256 key.
+    pub fn generate() -> Result<Self, TlsError> {
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+        Ok(Self { private: Zeroizing::new(key.serialize_pem()), public: key.subject_public_key_info() })
     }
 }
 

@@ -63,6 +63,7 @@ pub fn three_nodes(level: FeatureLevel, missing_blobs: Option<u64>) -> (Topology
         has_domain_index: false,
         has_domain_links: false,
         use_watch: None,
+        enrolment: Default::default(),
         layout: Default::default(),
         api_tokens: Default::default(),
         bucket_claim: Default::default(),

@@ -84,6 +84,7 @@ impl Default for FakeCluster {
             has_domain_index: false,
             has_domain_links: false,
             use_watch: None,
+            enrolment: Default::default(),
             layout: Default::default(),
             api_tokens: Default::default(),
             bucket_claim: Default::default(),

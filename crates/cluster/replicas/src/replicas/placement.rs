@@ -164,6 +164,7 @@ impl Placement {
             has_domain_index: false,
             has_domain_links: false,
             use_watch: None,
+            enrolment: Default::default(),
             layout: Default::default(),
             api_tokens: Default::default(),
             bucket_claim: Default::default(),

@@ -53,6 +53,7 @@ fn directory(epoch: u64, hosts: &[u64]) -> Topology {
         has_domain_index: false,
         has_domain_links: false,
         use_watch: None,
+        enrolment: Default::default(),
         layout: Default::default(),
         api_tokens: Default::default(),
         bucket_claim: Default::default(),

@@ -38,6 +38,12 @@ pub(crate) enum Access {
     Admin,
     /// As [`Self::Admin`], for a port that writes no audit log itself. Calls of administrators are logged by their path.
     AuditedAdmin,
+    /// Inviting machines: administrators and the local socket. A storage node without the CA's key must not get it this way.
+    Invitation,
+    /// Redeeming an invitation: its holder, who may call nothing else.
+    Join,
+    /// Renewing certificates: proxies, LMTP servers and members.
+    Renewal,
 }
 
 impl Access {
@@ -49,7 +55,11 @@ impl Access {
             identity: identity.ok_or_else(|| Status::unauthenticated("connection has no identity"))?,
             members: request.get().cloned(),
         };
-        if let Some(members) = &peer.members {
+        // A takeover number in the headers can stop this node, so those of a machine that is only invited are ignored.
+        let is_invited = peer.certified().is_some_and(|identity| identity.role == Role::Invited);
+        if let Some(members) = &peer.members
+            && !is_invited
+        {
             members.check_cluster(headers, &peer)?;
         }
         self.check(&peer).map(|()| peer)
@@ -76,6 +86,9 @@ impl Access {
             Self::Session => (&[Role::Proxy], false),
             Self::Login => (&[Role::Proxy, Role::Storage], false),
             Self::Delivery | Self::Upload => (&[Role::Lmtp, Role::Storage], false),
+            Self::Invitation => (&[Role::Admin], true),
+            Self::Join => (&[Role::Invited], false),
+            Self::Renewal => (&[Role::Proxy, Role::Lmtp, Role::Storage], false),
             Self::Replication => (&[Role::Storage], false),
             Self::Admin | Self::AuditedAdmin | Self::TopologyChange => (&[Role::Admin, Role::Storage], true),
             Self::Lookup | Self::TopologyRead | Self::Discovery => {
@@ -92,12 +105,18 @@ impl Access {
             | Self::Delivery
             | Self::Upload
             | Self::Replication
+            | Self::Renewal
             | Self::Admin
             | Self::AuditedAdmin => peer.require_membership(),
             Self::TopologyRead if peer.excluded_at().is_some() => {
                 Err(Status::permission_denied("removed from the cluster"))
             }
-            Self::Session | Self::TopologyChange | Self::TopologyRead | Self::Discovery => Ok(()),
+            Self::Session
+            | Self::Invitation
+            | Self::Join
+            | Self::TopologyChange
+            | Self::TopologyRead
+            | Self::Discovery => Ok(()),
         }
     }
 }
@@ -124,6 +143,14 @@ impl Peer {
         match &self.identity {
             Identity::Certified(identity, _) => identity.node.as_str().into(),
             Identity::Local(_) => "local".into(),
+        }
+    }
+
+    /// Returns the identity in the process's certificate, unless it has called over the local socket.
+    pub(crate) fn certified(&self) -> Option<&PeerIdentity> {
+        match &self.identity {
+            Identity::Certified(identity, _) => Some(identity),
+            Identity::Local(_) => None,
         }
     }
 
@@ -182,7 +209,7 @@ mod tests {
     }
 
     fn check(access: Access, allowed: &[&str]) {
-        for name in ["proxy", "storage", "lmtp", "admin"] {
+        for name in Role::ALL.map(Role::as_str) {
             let request = request_of(&format!("facteur://{name}/node-1"));
             assert_eq!(
                 access.admit(&request, &MetadataMap::new()).is_ok(),
@@ -202,6 +229,9 @@ mod tests {
     #[test]
     fn each_role_is_limited_to_its_calls() {
         check(Access::Session, &["proxy"]);
+        check(Access::Invitation, &["admin", "local"]);
+        check(Access::Join, &["invited"]);
+        check(Access::Renewal, &["proxy", "lmtp", "storage"]);
         check(Access::Delivery, &["lmtp", "storage"]);
         check(Access::Login, &["proxy", "storage"]);
         check(Access::AuditedAdmin, &["admin", "storage", "local"]);
@@ -232,6 +262,7 @@ mod tests {
             Access::Replication,
             Access::Lookup,
             Access::Upload,
+            Access::Renewal,
         ] {
             assert!(admit(access, member).is_ok());
             assert!(admit(access, gone).is_err());

@@ -33,6 +33,7 @@ oneofs! {
         TakeOver(number) => TakeOver(number),
         MarkRolledBack => MarkRolledBack = true,
         Layout(step) => Layout(step),
+        Enrol(step) => Enrol(step),
         Backup(step) => Backup(step),
         ChangeSites(change) => ChangeSites(change),
         Reconcile(group, step) => Reconcile(ReconciliationStep { group, step => kind }),
@@ -78,7 +79,8 @@ enums! {
     Rejection => Rejection, "rejection" {
         NotFounded, Founded, Invalid, NoSuchNode, OtherDisk, NodeState, NodeInUse, NoSuchGroup, NoSuchReplica, Busy, Occupied,
         LastReplica, NoChange, FeatureLevel, KeptOut, NoSuchMove, MoveDecided, TokenExists, NoSuchToken, TooManyTokens,
-        BeyondIssuer, TooManyIssued, OtherSite, NoSuchSite, SiteExists, RemoteNode,
+        BeyondIssuer, TooManyIssued, OtherSite, NoSuchSite, SiteExists, RemoteNode, NoSuchInvitation, InvitationUsed,
+        NameTaken, NameRefused,
     };
 }
 

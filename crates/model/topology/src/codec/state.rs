@@ -26,7 +26,7 @@ messages! {
         cluster, epoch, feature_level, voters, next_node, next_replica, nodes, groups, slots, balancing, moves, lacks_scram,
         founding_level, has_domain_index, has_domain_links, use_watch => use_watched_since, takeover, is_rolled_back,
         layout as UnlessDefault, backup as UnlessDefault, api_tokens as ByHash, bucket_claim as UnlessDefault,
-        sites as UnlessDefault, blocked_nodes => kept_out,
+        sites as UnlessDefault, blocked_nodes => kept_out, enrolment as UnlessDefault,
     };
     (NodeId, Node) [(id, Node { name, address, zone, site, state, disk, feature_level_max, version })]
         => Node { id, name, address, zone, site as SiteName, state, disk as EmptyIfNone, feature_level_max, version };

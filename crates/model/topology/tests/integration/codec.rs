@@ -120,6 +120,7 @@ fn topology() -> Topology {
         has_domain_index: false,
         has_domain_links: false,
         use_watch: None,
+        enrolment: Default::default(),
         layout: layout(),
         takeover: Default::default(),
         is_rolled_back: false,

@@ -66,6 +66,7 @@ impl Model {
             has_domain_index: true,
             has_domain_links: true,
             use_watch: None,
+            enrolment: Default::default(),
             api_tokens: Default::default(),
             bucket_claim: Default::default(),
             takeover: Default::default(),
