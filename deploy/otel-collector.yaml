@@ -15,7 +15,6 @@ processors:
   memory_limiter:
     check_interval: 1s
     limit_mib: 512
-  batch: {}
 
 exporters:
   # Prints what the collector receives. To forward it instead, replace `debug` with `otlp_http` here and in the
@@ -24,18 +23,20 @@ exporters:
     verbosity: normal
   # otlp_http:
   #   endpoint: https://otlp.example.org
+  #   sending_queue:
+  #     batch: {}
 
 service:
   pipelines:
     traces:
       receivers: [otlp]
-      processors: [memory_limiter, batch]
+      processors: [memory_limiter]
       exporters: [debug]
     metrics:
       receivers: [otlp]
-      processors: [memory_limiter, batch]
+      processors: [memory_limiter]
       exporters: [debug]
     logs:
       receivers: [otlp]
-      processors: [memory_limiter, batch]
+      processors: [memory_limiter]
       exporters: [debug]

@@ -293,7 +293,7 @@ networkPolicy:
     - podSelector: {}
   # NetworkPolicy peers that may connect to JMAP over plain HTTP: the controller of `jmap.ingress`, and nothing else.
   jmapFrom: []
-  # NetworkPolicy peers that may scrape metrics. Defaults to all pods in the cluster.
+  # NetworkPolicy peers that may scrape metrics, and load balancers that check `/readyz`. Defaults to all pods in the cluster.
   metricsFrom:
     - namespaceSelector: {}
   # NetworkPolicy peers that cover the other site's pods, and any load balancers in front of the storage pods. Cluster

@@ -109,9 +109,7 @@ offload:
 {{- define "facteur.defaults.storage" -}}
 cluster:
   rebalance: true
-  {{- with include "facteur.groupBytesMax" . }}
-  group_bytes_max: {{ quote . }}
-  {{- end }}
+  group_bytes_max: {{ include "facteur.groupBytesMax" . | default "0" | quote }}
   {{- if include "facteur.replacesLostVolume" . }}
   replace_lost_volume: true
   {{- end }}
@@ -135,7 +133,7 @@ cluster:
 {{- if or (not $installed) (eq (toString $installed.FACTEUR_CLUSTER__REPLACE_LOST_VOLUME) "true") }}true{{ end -}}
 {{- end -}}
 
-{{/* The default of `cluster.group_bytes_max`; empty for none. */}}
+{{/* The default of `cluster.group_bytes_max`; empty for no splits. */}}
 {{- define "facteur.groupBytesMax" -}}
 {{- with include "facteur.installedVariables" . | fromJson -}}
 {{- get . "FACTEUR_CLUSTER__GROUP_BYTES_MAX" -}}

@@ -55,7 +55,8 @@ metadata:
     {{- toYaml $.Values.monitoring.dashboards.labels | nindent 4 }}
 data:
   {{ base $path }}: |-
-    {{- $.Files.Get $path | replace "docs/runbooks" $runbooks | nindent 4 }}
+    {{- /* Without whitespace, because `kubectl apply` copies an object into an annotation of at most 256 KiB. */}}
+    {{- $.Files.Get $path | replace "docs/runbooks" $runbooks | mustFromJson | mustToRawJson | nindent 4 }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -4,6 +4,21 @@
 {{- $settings = mustMergeOverwrite $settings (include (printf "facteur.settings.%s" .) $ | fromYaml) }}
 {{- end }}
 {{- $name := printf "%s-proxy" (include "facteur.fullname" .) }}
+{{- /* With the autoscaler, a revision should name no count: Helm 4 cannot roll back to one that the autoscaler has changed since.
+     But removing a count that Helm owns scales to one pod. So the current count stays until the API server reports another owner,
+     and the annotation records that it is gone. */}}
+{{- $replicas := .Values.proxy.replicas }}
+{{- $omitsReplicas := false }}
+{{- if .Values.proxy.autoscaling.enabled }}
+{{- $installed := lookup "apps/v1" "Deployment" .Release.Namespace $name }}
+{{- $replicas = dig "spec" "replicas" 1 $installed }}
+{{- $omitsReplicas = or (not $installed) (hasKey (dig "metadata" "annotations" dict $installed) "facteur/autoscaled") }}
+{{- range dig "metadata" "managedFields" list $installed }}
+{{- if and (eq .operation "Apply") (hasKey (dig "fieldsV1" "f:spec" dict .) "f:strategy") }}
+{{- $omitsReplicas = not (hasKey (dig "fieldsV1" "f:spec" dict .) "f:replicas") }}
+{{- end }}
+{{- end }}
+{{- end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -11,14 +26,13 @@ metadata:
   labels:
     {{- include "facteur.labels" . | nindent 4 }}
     app.kubernetes.io/component: proxy
-spec:
-  {{- if not .Values.proxy.autoscaling.enabled }}
-  replicas: {{ .Values.proxy.replicas }}
-  {{- else }}
-  {{- /* Keep the current count. Otherwise Kubernetes scales to one pod until the autoscaler next runs. */}}
-  {{- with lookup "apps/v1" "Deployment" .Release.Namespace $name }}
-  replicas: {{ .spec.replicas }}
+  {{- if $omitsReplicas }}
+  annotations:
+    facteur/autoscaled: "true"
   {{- end }}
+spec:
+  {{- if not $omitsReplicas }}
+  replicas: {{ $replicas }}
   {{- end }}
   strategy:
     rollingUpdate:

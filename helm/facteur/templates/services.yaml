@@ -124,7 +124,8 @@ metadata:
     app.kubernetes.io/component: metrics
 spec:
   clusterIP: None
-  ipFamilyPolicy: PreferDualStack
+  # With two families, Prometheus would scrape each pod at both of its addresses.
+  ipFamilyPolicy: SingleStack
   selector:
     {{- include "facteur.selector" . | nindent 4 }}
   ports:

@@ -264,6 +264,34 @@ def test_enabling_autoscaler_keeps_proxy_count(kubernetes: Kubernetes) -> None:
     assert yaml.safe_load(rendered["facteur/templates/proxy.yaml"])["spec"]["replicas"] == 6
 
 
+@pytest.mark.parametrize(
+    ("installed_with_autoscaler", "applied_fields", "replicas_named"),
+    [
+        pytest.param(True, None, None, id="Helm 3 has never named a count"),
+        pytest.param(False, None, 7, id="Helm 3 would reset a count that it removes"),
+        pytest.param(True, ["f:strategy"], None, id="Helm 4 has never named a count"),
+        pytest.param(False, ["f:strategy", "f:replicas"], 7, id="Helm 4 still owns the count"),
+        pytest.param(False, ["f:strategy"], None, id="the autoscaler has taken the count from Helm 4"),
+    ],
+)
+def test_revision_names_no_count_that_the_autoscaler_owns(
+    kubernetes: Kubernetes,
+    installed_with_autoscaler: bool,
+    applied_fields: list[str] | None,
+    replicas_named: int | None,
+) -> None:
+    """A rollback of Helm 4 to a revision with another count conflicts with the autoscaler."""
+    autoscaled = merged(CLUSTER, {"proxy": {"autoscaling": {"enabled": True}}})
+    kubernetes.install(autoscaled if installed_with_autoscaler else CLUSTER)
+    proxies = kubernetes.objects[f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/mail-facteur-proxy"]
+    proxies["spec"]["replicas"] = 7
+    if applied_fields:
+        fields: Object = {"f:spec": {name: {} for name in applied_fields}}
+        proxies["metadata"]["managedFields"] = [{"manager": "helm", "operation": "Apply", "fieldsV1": fields}]
+    rendered = yaml.safe_load(upgrade(kubernetes, autoscaled)["facteur/templates/proxy.yaml"])
+    assert rendered["spec"].get("replicas") == replicas_named
+
+
 def limited(size: str | int) -> Values:
     """Values for a cluster whose groups split above this size."""
     return merged(CLUSTER, {"settings": {"cluster": {"group_bytes_max": size}}})
@@ -286,9 +314,9 @@ def test_new_cluster_balances_and_keeps_splitting(kubernetes: Kubernetes) -> Non
 @pytest.mark.parametrize(
     ("before", "after", "limit"),
     [
-        pytest.param(CLUSTER, replicas(5), None, id="upgraded"),
-        pytest.param(SINGLE, SECURED, None, id="converted"),
-        pytest.param(None, SECOND_SITE, None, id="joins a cluster"),
+        pytest.param(CLUSTER, replicas(5), "0", id="upgraded"),
+        pytest.param(SINGLE, SECURED, "0", id="converted"),
+        pytest.param(None, SECOND_SITE, "0", id="joins a cluster"),
         pytest.param(CLUSTER, limited("1TiB"), "1TiB", id="asked"),
         pytest.param(None, limited(0), "0", id="declined"),
         pytest.param(limited("1TiB"), limited(0), "0", id="switched off"),
@@ -296,22 +324,20 @@ def test_new_cluster_balances_and_keeps_splitting(kubernetes: Kubernetes) -> Non
         pytest.param(limited(0), CLUSTER, "0", id="stays off without its values"),
     ],
 )
-def test_splits_never_begin_unasked(
-    kubernetes: Kubernetes, before: Values | None, after: Values, limit: str | None
-) -> None:
+def test_splits_never_begin_unasked(kubernetes: Kubernetes, before: Values | None, after: Values, limit: str) -> None:
     kubernetes.install(before)
-    assert deploy(kubernetes, after).get(LIMIT) == limit
+    assert deploy(kubernetes, after)[LIMIT] == limit
 
 
 def test_reinstalled_cluster_does_not_begin_to_split(kubernetes: Kubernetes) -> None:
     kubernetes.install(CLUSTER)
     kubernetes.uninstall()
-    assert LIMIT not in deploy(kubernetes, CLUSTER)
+    assert deploy(kubernetes, CLUSTER)[LIMIT] == "0"
 
 
 def test_rendering_alone_enables_no_splits() -> None:
     """Argo CD renders an upgrade exactly like an installation."""
-    assert LIMIT not in str(render(CLUSTER).objects)
+    assert variables(render(CLUSTER).one("StatefulSet")["spec"]["template"]["spec"])[LIMIT] == "0"
 
 
 @pytest.mark.parametrize("before", [None, CLUSTER], ids=["new", "upgraded"])

@@ -460,6 +460,20 @@ def test_autoscaler_owns_replica_count() -> None:
     assert "replicas" not in deployment["spec"]
 
 
+def test_each_pod_is_scraped_at_one_address() -> None:
+    assert render(CLUSTER).one("Service", "-metrics")["spec"]["ipFamilyPolicy"] == "SingleStack"
+
+
+def test_dashboards_leave_room_in_the_annotation_of_kubectl_apply() -> None:
+    maps = render(merged(CLUSTER, MONITORING)).of_kind("ConfigMap")
+    files = list((CHART / "files/dashboards").glob("*.json"))
+    assert files
+    for file in files:
+        (found,) = (each for each in maps if file.name in each.get("data", {}))
+        assert json.loads(found["data"][file.name]) == json.loads(file.read_text())
+        assert len(json.dumps(found, separators=(",", ":"))) < 256 * 1024 * 2 // 3, file.name
+
+
 def test_cert_manager_issues_required_identities() -> None:
     certificates = render(merged(CLUSTER, ISSUER)).of_kind("Certificate")
     identities = {uri for each in certificates for uri in each["spec"].get("uris", [])}
@@ -488,7 +502,7 @@ def test_monitoring_objects_are_rendered_when_enabled(tmp_path: Path) -> None:
     assert made.one("PrometheusRule", "-rules")["spec"] == {"groups": []}
     dashboard = made.one("ConfigMap", "-some")
     assert dashboard["metadata"]["labels"]["grafana_dashboard"] == "1"
-    assert dashboard["data"] == {"facteur-some.json": '{"a": "{{b}}"}'}
+    assert dashboard["data"] == {"facteur-some.json": '{"a":"{{b}}"}'}
     assert [each["metadata"]["name"] for each in render(SINGLE, chart).of_kind("ConfigMap")] == ["mail-facteur-stopped"]
 
 

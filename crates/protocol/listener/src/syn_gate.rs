@@ -110,7 +110,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn share_halves_with_each_closing_and_doubles_while_the_backlog_is_short() {
         let mut gate = SynGate::new();
-        let mut now = Instant::now();
+        let mut now = tokio::time::Instant::now();
         for (step, (milliseconds, fill, share)) in [
             (0, Fill::Medium, SynShare::All),
             (0, Fill::High, SynShare::None),

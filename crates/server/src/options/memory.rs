@@ -92,8 +92,14 @@ impl MemoryBudget {
         let has_role = |role| u64::from(settings.server.roles.contains(&role));
         let storage = has_role(Role::Storage);
         let proxy = has_role(Role::Proxy);
-        let extractors =
-            if settings.storage.attachment_search { storage * extractors(bytes, cpus) } else { 0 };
+        let available = limits.cgroup_bytes.unwrap_or(limits.machine_bytes);
+        // A stranger's document can fill a child to its limit, and a kubelet then kills the whole container. So no budget buys
+        // more extractors than the cgroup can hold.
+        let extractors = if settings.storage.attachment_search {
+            storage * extractors(bytes.min(available), cpus)
+        } else {
+            0
+        };
         let base_with = |engine| {
             PROCESS_BYTES
                 + storage * (STORAGE_BYTES + engine_memory(engine).0)
@@ -146,7 +152,7 @@ impl MemoryBudget {
             source,
             minimum: minimum_with(engine),
             planned: fixed + storage * of_storage + proxy * of_proxy,
-            available: limits.cgroup_bytes.unwrap_or(limits.machine_bytes),
+            available,
         }
     }
 
@@ -157,6 +163,14 @@ impl MemoryBudget {
 
     /// Returns why the process cannot work within the budget.
     pub fn problem(&self) -> Option<String> {
+        if self.extractors > 0 && self.available < self.minimum && self.minimum <= self.bytes.bytes() {
+            return Some(format!(
+                "settings: `storage.attachment_search`: one attachment could get the process killed, because it needs {} \
+                 with this setting, and only {} are available; give the process more memory, or disable the setting",
+                ByteSize::new(self.minimum),
+                ByteSize::new(self.available / MIB * MIB)
+            ));
+        }
         (self.bytes.bytes() < self.minimum).then(|| {
             let alternative = if self.extractors > 0 {
                 let bytes = ByteSize::new(u64::from(self.extractors) * EXTRACTION_BYTES);
@@ -357,6 +371,22 @@ mod tests {
             assert!(problem.contains("`storage.attachment_search`, which takes 384MiB"), "{problem}");
             assert_eq!(budget(roles, minimum, &enabled).problem(), None);
         }
+    }
+
+    #[test]
+    fn extractors_fit_into_the_cgroup_whatever_the_budget() {
+        let enabled = [("storage.attachment_search", "true"), ("storage.engine", "fjall")];
+        for (cpus, limit_mib) in [(1, 656), (64, 656), (64, 1024), (64, 3072), (64, 65_536)] {
+            for roles in ["storage", STANDALONE] {
+                let budget = budget_on(cpus, roles, limit_mib, &enabled);
+                assert!(budget.planned <= limit_mib * MIB, "{budget:?}");
+            }
+        }
+        let raised = [enabled[0], enabled[1], ("server.memory_budget_bytes", "16GiB")];
+        let budget = budget_on(64, "storage", 1024, &raised);
+        assert_eq!((budget.extractors, budget.problem()), (2, None));
+        let problem = budget_on(64, "storage", 512, &raised).problem().expect("refused");
+        assert!(problem.contains("needs 632MiB with this setting, and only 512MiB"), "{problem}");
     }
 
     #[test]

@@ -30,12 +30,12 @@ impl Wave {
         let listener = Arc::clone(&rate);
         let counted = Arc::clone(&outcomes);
         tasks.spawn(async move {
-            let began = Instant::now();
+            let began = tokio::time::Instant::now();
             let mut storage = TokenBucket::default();
             for number in 0..=u32::MAX {
                 tokio::time::sleep_until(began + Duration::from_micros(500) * number).await;
                 let turn = listener.reserve_turn();
-                if turn > Instant::now() {
+                if turn > tokio::time::Instant::now() {
                     tokio::time::sleep_until(turn).await;
                 }
                 if storage.try_take(Cost::of(1, capacity / 2, SECOND / 2), began.elapsed()) {
