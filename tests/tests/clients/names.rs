@@ -13,12 +13,12 @@ fn name_with_special_characters_logs_in_and_receives_mail() {
     let server = Server::start();
     let access = server.access();
     server.add_account("r&d@example.org", PASSWORD, &[]);
-    let recipients = ["R&D@example.org", "r&d+trash@example.org"].map(str::to_owned);
+    let recipients = ["R&D@example.org", "r&d+junk@example.org"].map(str::to_owned);
     let replies = lmtp::deliver(access.lmtp, &recipients, &mail::message("Signs", "hello"));
     let replies = replies.expect("a reply for each recipient");
     assert!(replies.iter().all(|reply| reply.starts_with("250")), "{replies:?}");
     let mut client = Imap::login_as(access, "r&d@example.org");
-    assert_eq!([client.count("INBOX"), client.count("Trash")], [1, 1]);
+    assert_eq!([client.count("INBOX"), client.count("Junk")], [1, 1]);
 }
 
 #[test]

@@ -4,6 +4,7 @@ use cluster_tests::mta_listeners::MtaListeners;
 use cluster_tests::ports::free_address;
 use cluster_tests::postfix::Postfix;
 use cluster_tests::server::ACCOUNTS;
+use cluster_tests::smarthost::Smarthost;
 use cluster_tests::{Scratch, Server, ServerOptions, binary};
 
 use crate::script;
@@ -37,7 +38,8 @@ fn postfix_asks_before_each_recipient() {
 /// An import of a leaver's mail must not make the heir's account run the leaver's redirect.
 #[test]
 fn import_activates_the_script_of_another_user_only_on_request() {
-    let (server, scratch, leaver, heir) = (Server::start(), Scratch::new(), ACCOUNTS[0], ACCOUNTS[1]);
+    let server = Server::start_with(Smarthost::start().configure(ServerOptions::default()));
+    let (scratch, leaver, heir) = (Scratch::new(), ACCOUNTS[0], ACCOUNTS[1]);
     let script = scratch.file("away.sieve", "redirect \"private@example.net\";");
     server.admin_ok(&["sieve", "put", leaver, "away", &script.to_string_lossy(), "--yes"]);
     server.admin_ok(&["sieve", "activate", leaver, "away"]);

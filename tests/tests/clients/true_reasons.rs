@@ -2,6 +2,7 @@
 
 use cluster_tests::jmap::Jmap;
 use cluster_tests::ports::free_address;
+use cluster_tests::smarthost::Smarthost;
 use cluster_tests::{Imap, Scratch, Server, ServerOptions, lmtp, mail, wait};
 
 const ALICE: &str = "alice@example.org";
@@ -24,7 +25,7 @@ fn each_bounce_is_in_the_history() {
 /// Removing a forward or a vacation reply must not suggest that a script's own have ended too.
 #[test]
 fn commands_name_the_scripts_that_go_on() {
-    let server = Server::start();
+    let server = Server::start_with(Smarthost::start().configure(ServerOptions::default()));
     let scratch = Scratch::new();
     let script = scratch
         .file("script", "require \"vacation\"; if true { redirect \"a@example.net\"; vacation \"away\"; }");

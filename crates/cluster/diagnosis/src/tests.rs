@@ -4,6 +4,7 @@ mod jobs;
 mod load;
 mod outages;
 mod placement;
+mod stranded_mail;
 mod tokens;
 mod upkeep;
 

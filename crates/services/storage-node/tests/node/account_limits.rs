@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use mailstore::account::QuotaLimits;
 use mailstore::limits::IMPLIED_MESSAGES_MIN;
 use mailstore::login::{AppPasswordName, LoginRules, Protocols};
+use mailstore::outgoing::OutgoingMail;
 use mailstore::ports::{Administration, DeliveryOutcome};
 use mailstore::{ReachedLimit, Rejection};
 use simulation::{Session, SimEnvironment, World};
@@ -308,16 +310,21 @@ async fn suspension_holds_the_queue_and_keeps_incoming_mail() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn removed_account_sends_nothing_and_is_purged_with_its_queue() {
+async fn removed_account_holds_its_queue_until_the_purge_sends_all_but_its_own_mail() {
     let (site, _, _) = site(1).await;
-    site.enqueue_one(short(&["eve"])).await;
+    let submission = OutgoingMail { head: Bytes::new(), ..short(&["joe"]) };
+    site.enqueue(vec![submission, short(&["eve"])]).await;
     let router = site.world.router();
     let removed = router.account_remove(&by_address(DEMO), Some(Duration::from_secs(30))).await;
     removed.expect("removed");
     site.world.with_maintenance(tokio::time::sleep(Duration::from_secs(60))).await;
     let node = &site.world.first_running().node;
-    assert_eq!(node.purge_due_accounts(&router, &router.groups()).await, Ok(1));
     assert_eq!(site.smarthost.recipients(), [""; 0]);
+    for purged in [0, 1] {
+        assert_eq!(node.purge_due_accounts(&router, &router.groups()).await, Ok(purged));
+        site.world.with_maintenance(tokio::time::sleep(Duration::from_secs(60))).await;
+    }
+    assert_eq!(site.smarthost.recipients(), ["eve@example.net"]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -340,7 +340,8 @@ async fn without_smarthost_message_is_kept_and_nothing_counts_as_sent() {
     let (mut world, mut session) = world_with(filter(&[]), None).await;
     let script = "require [\"vacation\", \"fcc\"]; redirect \"eve@example.net\";\n\
         vacation :fcc \"Sent\" \"I am away.\";";
-    activate(&mut session, script).await;
+    activate(&mut session, "keep;").await;
+    put(&mut session, "main", script).await;
     let delivered = deliver_to(&world, DEMO, 1, &mail("news", "text")).await;
     assert_eq!(delivered, DeliveryOutcome::Done);
     assert!(take_outgoing(&world, session.caller.owner).await.is_empty());

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use mailstore::StoreError;
 use mailstore::forwarding::{Forward, ForwardingError, Vacation};
-use mailstore::ports::{ForwardingAdministration, MtaDirectory};
+use mailstore::ports::{Administration, ForwardingAdministration, MtaDirectory};
 
 use crate::filtering::{activate, filter_with};
 use crate::support::{PASSWORD, address, by_address, uids_in};
-use crate::teams::{ANNA, BEN, OUTSIDE, Office, targets};
+use crate::teams::{ANNA, BEN, INFO, OUTSIDE, Office, SALES, targets};
 
 const UNICODE_USER: &str = "anna@bücher.example";
 const ASCII_USER: &str = "anna@xn--bcher-kva.example";
@@ -147,6 +147,11 @@ async fn forward_names_a_unicode_domain_by_its_a_labels() {
 async fn mail_of_scripts_names_unicode_domains_by_their_a_labels() {
     let mut office = office_with_unicode_user().await;
     office.sender = "ada@müller.example";
+    office
+        .router
+        .alias_add(&by_address(UNICODE_USER), address("shop@bücher.example"))
+        .await
+        .expect("an alias");
     let mut session = office.world.session(UNICODE_USER, PASSWORD).await.expect("a login");
     let script = r#"require ["vacation", "enotify"];
         vacation :from "shop@bücher.example" "Away.";
@@ -179,5 +184,35 @@ async fn user_may_send_as_both_spellings_of_their_address() {
     for spelling in [ASCII_USER, UNICODE_USER] {
         let logins = office.served(office.router.sender_logins(&address(spelling).into())).await;
         assert_eq!(logins, Ok(vec![address(UNICODE_USER)]), "{spelling}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn script_sends_only_as_an_address_that_its_user_may_send_as() {
+    let mut office = Office::new().await;
+    office.team(INFO, &[ANNA, BEN]).await.expect("a team");
+    office.team(SALES, &[ANNA]).await.expect("a team");
+    office.router.alias_add(&by_address(BEN), address("benjamin@example.org")).await.expect("an alias");
+    let mut session = office.world.session(BEN, PASSWORD).await.expect("a login");
+    for (from, expected) in [
+        (ANNA, BEN),
+        (SALES, BEN),
+        ("director@example.org", BEN),
+        (OUTSIDE, BEN),
+        (INFO, INFO),
+        ("benjamin@example.org", "benjamin@example.org"),
+        ("ben+away@example.org", "ben+away@example.org"),
+    ] {
+        let script = format!(
+            r#"require ["vacation", "enotify"]; vacation :from "{from}" "Away."; notify :from "{from}" "mailto:{OUTSIDE}";"#
+        );
+        activate(&mut session, &script).await;
+        let earlier = office.sent().len();
+        office.send(&earlier.to_string(), &[BEN]).await;
+        let sent = office.sent().split_off(earlier);
+        assert_eq!(sent.len(), 2, "{from}: {sent:?}");
+        for message in sent {
+            assert!(message.lines().any(|line| line == format!("From: {expected}")), "{from}: {message}");
+        }
     }
 }

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use futures::TryStreamExt;
+use mailstore::forwarding::Forward;
 use mailstore::last_use::UseWatch;
-use mailstore::ports::{AccountPage, Administration, TenantAdministration};
+use mailstore::ports::{AccountPage, Administration, ForwardingAdministration, TenantAdministration};
 use mailstore::time::Timestamp;
 use simulation::{World, WorldOptions, log_in};
 use tokio::time::sleep;
@@ -15,7 +16,7 @@ use crate::domains::domain;
 use crate::members::{SUPPORT, shared_account};
 use crate::sharing_fixture::{ImapClient, PROXY};
 use crate::support::{PASSWORD, by_address};
-use crate::teams::{ANNA, BEN};
+use crate::teams::{ANNA, BEN, targets};
 
 const DAY: Duration = Duration::from_hours(24);
 /// Longer than the pause of the job that records uses.
@@ -133,4 +134,18 @@ fn period_must_have_been_watched() {
     let refusal = after(DAY * 30 - ROUND).expect_err("a refusal").to_string();
     assert!(refusal.contains("only 29 days"), "{refusal}");
     assert!(after(DAY * 30).is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn account_that_only_forwards_is_not_unused() {
+    let site = site().await;
+    let work = async {
+        sleep(ROUND).await;
+        let forward = Forward { targets: targets(&[BEN]), keeps_copy: false };
+        site.router.forward_set(&by_address(ANNA), forward).await.expect("a forward");
+        site.world.skip(DAY * 40);
+        sleep(ROUND).await;
+        assert_eq!(unused(&site, 30).await.expect("a list"), ["ben"]);
+    };
+    site.world.with_maintenance(Box::pin(work)).await;
 }

@@ -77,6 +77,7 @@ mod space;
 mod spam_training;
 mod split_reports;
 mod standing;
+mod stranded_mail;
 mod summary_pages;
 mod support;
 mod targets;

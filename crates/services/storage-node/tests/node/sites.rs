@@ -5,10 +5,11 @@ mod takeover;
 use std::time::Duration;
 
 use consensus::NodeId;
-use mailstore::ports::{Administration, TenantAdministration, TransferRequest};
-use mailstore::transfer::TransferKind;
+use mailstore::ports::{AclChange, Administration, TenantAdministration};
+use mailstore::rights::Rights;
+use mailstore::transfer::{NewTransfer, TransferCommand, TransferKind};
 use mailstore::undelete::DeletedQuery;
-use mailstore::{AccountId, GroupId, Uid};
+use mailstore::{AccountId, GroupId, Reply, Uid};
 use simulation::{Cut, SECOND_SITE, World, WorldOptions};
 use tokio::time::sleep;
 use topology::{Command, DEFAULT_SITE, NodeState, SiteChange};
@@ -17,7 +18,7 @@ use crate::cluster_fixture::ClusterFixture;
 use crate::members::{SUPPORT, change_members, shared_account};
 use crate::offload::noise;
 use crate::slots_fixture::{name, until};
-use crate::support::{DEMO, PASSWORD, by_address, everything, inbox, no_flags};
+use crate::support::{DEMO, PASSWORD, address, by_address, everything, inbox, mailbox_id, no_flags};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -215,18 +216,26 @@ async fn a_move_between_groups_keeps_its_originals_unless_the_standby_has_the_ar
             (fixture.group_of(account) != group).then_some(address)
         });
         let (to, from, router) = (by_address(&other.await), by_address(DEMO), world.router());
+        let grant =
+            AclChange { mailbox: inbox(), to: Some(address(DEMO)), rights: Some(Rights::ALL), denied: None };
+        world.with_maintenance(router.acl_set(&to, grant)).await.expect("granted");
+        let mut session = world.session(DEMO, PASSWORD).await.expect("a login");
+        let own_move = NewTransfer {
+            kind: TransferKind::Move,
+            mailbox: mailbox_id(&session, "INBOX").await,
+            uids: mailstore::UidSet::range(Uid::MIN, Uid::MAX),
+            to: router.select(&to).await.expect("an account"),
+            target: inbox(),
+            sender: Some(session.caller.owner),
+            requires_all: false,
+        };
         if is_cut {
             world.cut_sites(Cut::Silent);
         }
-        let request = TransferRequest {
-            kind: TransferKind::Move,
-            mailbox: inbox(),
-            first: Uid::MIN,
-            last: Uid::MAX,
-            to,
-            target: inbox(),
-        };
-        let number = router.transfer_begin(&from, request).await.expect("started").number;
+        let begun =
+            session.submit(mailstore::command::Command::Transfer(TransferCommand::Begin(own_move))).await;
+        let Ok(Reply::TransferBegun(begun)) = begun else { panic!("{begun:?}") };
+        let number = begun.number;
         let arrived = async || router.transfer_arrived(&from, number).await.ok()?.then_some(());
         world.with_maintenance(until("the messages arrive", arrived)).await;
         let kept = router.deleted_list(&from, &DeletedQuery::default()).await.expect("a list");

@@ -75,3 +75,14 @@ async fn saving_an_unchanged_script_releases_it_after_the_account_was_secured() 
         assert_eq!(router.script_list(&demo).await.expect("listed").withheld.len(), withheld);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_script_that_cannot_send_is_stored_but_not_activated() {
+    let mut site = Site::with(1, false).await;
+    let user = &mut site.user;
+    let blob = user.upload("redirect \"eve@example.net\";").await;
+    let created = user.ok(SET, json!({ "create": { "s": { "name": "main", "blobId": blob } } })).await;
+    let refused = user.call(SET, json!({ "onSuccessActivateScript": created["created"]["s"]["id"] })).await;
+    assert_eq!(refused["description"], "this server is not set up to send mail", "{refused}");
+    assert_eq!(user.ok(GET, json!({})).await["list"][0]["isActive"], false);
+}
