@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use mailstore::account::Account;
 use mailstore::address::Address;
 use mailstore::login::LoginRules;
-use mailstore::source_key::SourceKey;
+use mailstore::source_key::{SourceId, SourceKey};
 
 use crate::error::AuthError;
 use crate::secret::Secret;
@@ -70,6 +70,10 @@ pub struct UserProfile {
     pub has_more_members: bool,
     /// The user's stable ID, if the source has one.
     pub key: Option<SourceKey>,
+    /// The ID that the key is made of.
+    pub id: Option<SourceId>,
+    /// Whether the source is failing, and this is its last answer.
+    pub is_stale: bool,
     /// What restricts the user's logins. Mail is delivered regardless.
     pub restrictions: Restrictions,
 }
@@ -85,8 +89,16 @@ impl UserProfile {
             members: Vec::new(),
             has_more_members: false,
             key: None,
+            id: None,
+            is_stale: false,
             restrictions: Restrictions::default(),
         }
+    }
+
+    /// Returns whether an address, in any spelling, is the user's own or one of their aliases.
+    pub fn lists(&self, address: &Address) -> bool {
+        let is_listed = |spelling: &Address| self.address == *spelling || self.aliases.contains(spelling);
+        is_listed(address) || address.other_spellings().iter().any(is_listed)
     }
 
     /// Returns whether an account is tied to another user of the source.
@@ -126,6 +138,19 @@ pub struct KnownUser {
     pub profile: Option<UserProfile>,
 }
 
+/// The result of a search for a stable ID.
+#[derive(Debug, Clone)]
+pub enum IdSearch<User = Box<UserProfile>> {
+    /// The user, whom an ordinary lookup for mail finds too.
+    Found(User),
+    /// An entry has the ID, but a lookup for mail to its address does not find it.
+    Excluded,
+    /// No entry has the ID.
+    Absent,
+    /// No source can be searched for such an ID.
+    Unsupported,
+}
+
 /// A user database. The built-in source is the stored accounts; external sources (LDAP, SQL, a passwd file) implement
 /// the same port.
 #[async_trait]
@@ -148,6 +173,15 @@ pub trait IdentitySource: Send + Sync + 'static {
     /// # Errors
     /// As [`look_up`](Self::look_up).
     async fn login_names(&self, address: &Address) -> Result<Vec<Address>, AuthError>;
+
+    /// Searches for the user with a stable ID. An address without a domain takes that of `former`, their last known one.
+    ///
+    /// # Errors
+    /// As [`look_up`](Self::look_up).
+    async fn find_by_id(&self, id: &SourceId, former: &Address) -> Result<IdSearch, AuthError> {
+        let _ = (id, former);
+        Ok(IdSearch::Unsupported)
+    }
 
     /// Checks the password of a user for whom [`look_up`](Self::look_up) returned [`PasswordLocation::Source`].
     ///

@@ -56,8 +56,8 @@ pub use exchange::{
 };
 pub use external::{CertificateNames, ExternalVerifiers, TokenIssuer, TokenUser};
 pub use identity::{
-    FROM_SOURCE, IdentityQuery, IdentitySource, KnownUser, PasswordLocation, Restrictions, StoredAccounts,
-    UserProfile,
+    FROM_SOURCE, IdSearch, IdentityQuery, IdentitySource, KnownUser, PasswordLocation, Restrictions,
+    StoredAccounts, UserProfile,
 };
 pub use limiter::{Admission, FailureLimiter, LimiterOptions, Origin, RateLimit};
 pub use mechanism::{Mechanism, UnknownMechanism};

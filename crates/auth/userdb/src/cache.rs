@@ -6,18 +6,27 @@ use std::time::Duration;
 
 use lru::LruCache;
 use mailstore::address::Address;
+use mailstore::source_key::SourceId;
 use parking_lot::Mutex;
-use sasl::{IdentityQuery, Secret};
+use sasl::{IdSearch, IdentityQuery, Secret};
 use tokio::time::Instant;
 
 use crate::entry::Entry;
 
+/// Maximum number of cached searches for an ID. Only users who have left or have a new address need one.
+const SEARCHES_MAX: NonZeroUsize = NonZeroUsize::new(1_024).expect("not zero");
+
 /// The result of a lookup: the user's entry, if the source has one.
 pub(crate) type LookupResult = Option<Arc<Entry>>;
+
+/// The result of a search for a stable ID.
+pub(crate) type IdResult = IdSearch<Arc<Entry>>;
 
 /// A source's latest results, keyed by the whole query, and the passwords that it accepted.
 pub(crate) struct LookupCache {
     entries: Mutex<LruCache<IdentityQuery, (Instant, LookupResult)>>,
+    /// Keyed by the ID and the user's former address.
+    searches: Mutex<LruCache<(SourceId, Address), (Instant, IdResult)>>,
     /// Keyed hashes of accepted passwords, which reveal nothing without the key.
     accepted: Mutex<LruCache<[u8; 32], Instant>>,
     key: Secret<[u8; 32]>,
@@ -27,6 +36,7 @@ impl LookupCache {
     pub(crate) fn new(cache_entries_max: NonZeroUsize, key: Secret<[u8; 32]>) -> Self {
         Self {
             entries: Mutex::new(LruCache::new(cache_entries_max)),
+            searches: Mutex::new(LruCache::new(SEARCHES_MAX)),
             accepted: Mutex::new(LruCache::new(cache_entries_max)),
             key,
         }
@@ -34,11 +44,13 @@ impl LookupCache {
 
     pub(crate) fn insert(&self, query: &IdentityQuery, result: LookupResult) {
         let mut entries = self.entries.lock();
-        // A login that finds another user or address shows that the result for deliveries is out of date.
+        // A login that finds another user or other addresses shows that the result for deliveries is out of date.
         if let Some(new) = &result {
             for name in Address::prepared(&new.address).into_iter().chain([query.name.clone()]) {
                 let mail = IdentityQuery::for_mail(name);
-                let is_current = |old: &Arc<Entry>| (&old.id, &old.address) == (&new.id, &new.address);
+                let is_current = |old: &Arc<Entry>| {
+                    (&old.id, &old.address, &old.aliases) == (&new.id, &new.address, &new.aliases)
+                };
                 if entries.peek(&mail).is_some_and(|(_, old)| !old.as_ref().is_some_and(is_current)) {
                     entries.pop(&mail);
                 }
@@ -51,6 +63,17 @@ impl LookupCache {
     pub(crate) fn get(&self, query: &IdentityQuery, age_max: Duration) -> Option<LookupResult> {
         let mut entries = self.entries.lock();
         let (at, result) = entries.get(query)?;
+        (at.elapsed() < age_max).then(|| result.clone())
+    }
+
+    pub(crate) fn insert_search(&self, search: (SourceId, Address), result: IdResult) {
+        self.searches.lock().put(search, (Instant::now(), result));
+    }
+
+    /// Returns the cached result of a search for an ID if it is younger than `age_max`.
+    pub(crate) fn get_search(&self, search: &(SourceId, Address), age_max: Duration) -> Option<IdResult> {
+        let mut searches = self.searches.lock();
+        let (at, result) = searches.get(search)?;
         (at.elapsed() < age_max).then(|| result.clone())
     }
 

@@ -2,14 +2,17 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use mailstore::account::Account;
 use mailstore::address::Address;
 use mailstore::login_method::LoginMethod;
+use mailstore::source_key::SourceId;
 use opentelemetry::metrics::Meter;
 use sasl::{
-    AuthError, IdentityQuery, IdentitySource, KnownUser, PasswordLocation, Secret, StoredAccounts, Verifiers,
+    AuthError, IdSearch, IdentityQuery, IdentitySource, KnownUser, PasswordLocation, Secret, StoredAccounts,
+    Verifiers,
 };
 
 use crate::cache::LookupResult;
@@ -20,6 +23,9 @@ use crate::passwd_file::PasswdFile;
 use crate::pool::KEEPALIVE_INTERVAL;
 use crate::source::Source;
 use crate::sql::{SqlOptions, SqlSource};
+
+/// Interval at which a passwd-file is checked for changes without a lookup, so that an idle node's digest is current.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The configuration of one source in the chain.
 pub enum SourceOptions {
@@ -76,12 +82,28 @@ impl IdentitySources {
         }
     }
 
-    /// Keeps the connections to the sources alive. Never returns.
+    /// Keeps the connections to the sources alive, and the passwd-file current. Never returns.
     pub async fn run_keepalive(&self) {
+        tokio::join!(self.keep_connections(), self.keep_reloading());
+    }
+
+    async fn keep_connections(&self) {
         loop {
             tokio::time::sleep(KEEPALIVE_INTERVAL).await;
             futures::future::join_all(self.others().map(SourceClient::keep_alive)).await;
         }
+    }
+
+    async fn keep_reloading(&self) {
+        loop {
+            futures::future::join_all(self.others().map(SourceClient::reload)).await;
+            tokio::time::sleep(RELOAD_INTERVAL).await;
+        }
+    }
+
+    /// Returns a digest of the passwd-file, once one has been read.
+    pub fn passwd_file_digest(&self) -> Option<[u8; 32]> {
+        self.others().find_map(SourceClient::digest)
     }
 
     /// Queries every external source, without stopping at the first match, and returns their names and results.
@@ -174,6 +196,23 @@ impl IdentitySource for IdentitySources {
             names.extend(listed.map_err(|error| unavailable(client, &error))?);
         }
         Ok(names)
+    }
+
+    async fn find_by_id(&self, id: &SourceId, former: &Address) -> Result<IdSearch, AuthError> {
+        for client in self.others() {
+            match client.find_by_id(id, former).await.map_err(|error| unavailable(client, &error))? {
+                IdSearch::Found(entry) => {
+                    let user = entry.user(&IdentityQuery::for_mail(former.clone()), &self.default_scheme)?;
+                    return Ok(user
+                        .profile
+                        .map_or(IdSearch::Excluded, |user| IdSearch::Found(Box::new(user))));
+                }
+                IdSearch::Excluded => return Ok(IdSearch::Excluded),
+                IdSearch::Absent => return Ok(IdSearch::Absent),
+                IdSearch::Unsupported => {}
+            }
+        }
+        Ok(IdSearch::Unsupported)
     }
 
     async fn check(&self, query: &IdentityQuery, password: &Secret<String>) -> Result<bool, AuthError> {

@@ -9,15 +9,16 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use mailstore::address::Address;
+use mailstore::source_key::SourceId;
 use opentelemetry::metrics::Meter;
 use parking_lot::Mutex;
-use sasl::{IdentityQuery, Secret};
+use sasl::{IdSearch, IdentityQuery, Secret};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tracing::Instrument;
 
-use crate::cache::{LookupCache, LookupResult};
-use crate::entry::StoredPassword;
+use crate::cache::{IdResult, LookupCache, LookupResult};
+use crate::entry::{Entry, StoredPassword};
 use crate::error::IdentityError;
 use crate::instruments::Instruments;
 use crate::source::Source;
@@ -84,6 +85,14 @@ impl SourceClient {
         self.instruments.record_into(meter, self.name);
     }
 
+    pub(crate) fn digest(&self) -> Option<[u8; 32]> {
+        self.source.digest()
+    }
+
+    pub(crate) async fn reload(&self) {
+        drop(tokio::time::timeout(self.options.timeout, self.source.reload()).await);
+    }
+
     pub(crate) async fn keep_alive(&self) {
         // Client libraries may panic on a malformed response, which closes the connection.
         drop(AssertUnwindSafe(self.source.keep_alive()).catch_unwind().await);
@@ -106,10 +115,30 @@ impl SourceClient {
                 Ok(result)
             }
             Err(error) => {
-                let last = self.cache.get(query, self.options.outage_ttl);
-                last.ok_or(error)
+                let last = self.cache.get(query, self.options.outage_ttl).ok_or(error)?;
+                Ok(last.map(|entry| Arc::new(Entry { is_stale: true, ..Entry::clone(&entry) })))
             }
         }
+    }
+
+    /// Searches for the [user with a stable ID](sasl::IdentitySource::find_by_id). No earlier result stands in during an outage.
+    pub(crate) async fn find_by_id(
+        &self,
+        id: &SourceId,
+        former: &Address,
+    ) -> Result<IdResult, IdentityError> {
+        let Some(request) = self.source.find_by_id(id, former) else {
+            return Ok(IdSearch::Unsupported);
+        };
+        let search = (id.clone(), former.clone());
+        if let Some(result) = self.cache.get_search(&search, self.options.mail_ttl) {
+            return Ok(result);
+        }
+        let outcome =
+            |result: &IdResult| if matches!(result, IdSearch::Found(_)) { "known" } else { "unknown" };
+        let result = self.request(request, outcome).await?;
+        self.cache.insert_search(search, result.clone());
+        Ok(result)
     }
 
     /// Looks a user up in the source itself.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use mailstore::address::Address;
 use mailstore::forwarding::parse_target;
 use mailstore::limits::TEAM_TARGETS_MAX;
-use mailstore::source_key::SourceKey;
+use mailstore::source_key::{SourceId, SourceKey};
 use sasl::{
     AuthError, IdentityQuery, KnownUser, PasswordLocation, Restrictions, Secret, UserProfile, Verifiers,
 };
@@ -29,8 +29,9 @@ pub(crate) struct Entry {
     /// The addresses of the users who share `address`, if there are several.
     pub(crate) members: Vec<Address>,
     pub(crate) has_more_members: bool,
-    /// The kind and the value of the stable ID.
-    pub(crate) id: Option<(String, Vec<u8>)>,
+    pub(crate) id: Option<SourceId>,
+    /// Whether the source is failing, and this is its last answer.
+    pub(crate) is_stale: bool,
     pub(crate) restrictions: Restrictions,
 }
 
@@ -57,6 +58,7 @@ impl Entry {
             members: Vec::new(),
             has_more_members: false,
             id: None,
+            is_stale: false,
             restrictions: Restrictions::default(),
         }
     }
@@ -67,7 +69,8 @@ impl Entry {
         u16::try_from(allowed + 1).unwrap_or(u16::MAX)
     }
 
-    /// Returns the result of a query that has found these entries, and perhaps more. Only an alias may belong to several users.
+    /// Returns the result of a query that has found these entries, and perhaps more. Only an alias may belong to several users,
+    /// and no alias takes the mail of a user's main address.
     pub(crate) fn of_all(
         mut found: Vec<Self>,
         has_more: bool,
@@ -75,6 +78,10 @@ impl Entry {
     ) -> Result<Option<Self>, IdentityError> {
         if found.len() <= 1 && !has_more {
             return Ok(found.pop());
+        }
+        let is_main = |entry: &Self| entry.address_under(&query.name).as_ref() == Some(&query.name);
+        if query.is_for_mail() && !has_more && found.iter().filter(|entry| is_main(entry)).count() == 1 {
+            return Ok(found.into_iter().find(is_main));
         }
         let domain = query.name.domain().unwrap_or_default();
         let qualified = |entry: &Self| match entry.address.trim() {
@@ -129,8 +136,10 @@ impl Entry {
     /// Fails if the address is not valid for an account, or if a login finds its hash unusable.
     pub(crate) fn user(&self, query: &IdentityQuery, default_scheme: &str) -> Result<KnownUser, AuthError> {
         let suffix = self.inherited_domain(&query.name);
-        let key =
-            self.id.as_ref().and_then(|(kind, id)| SourceKey::new(kind, &[id, suffix.as_bytes()].concat()));
+        let key = self
+            .id
+            .as_ref()
+            .and_then(|id| SourceKey::new(&id.kind, &[id.value.as_slice(), suffix.as_bytes()].concat()));
         let mut restrictions = self.restrictions.clone();
         let address = self.address_under(&query.name).ok_or(AuthError::InvalidName)?;
         let aliases = self.aliases.iter();
@@ -158,6 +167,8 @@ impl Entry {
                 quota_bytes: self.quota_bytes,
                 invalid_quota: self.invalid_quota.clone(),
                 key,
+                id: self.id.clone(),
+                is_stale: self.is_stale,
                 restrictions,
             }),
         })
@@ -210,9 +221,16 @@ mod tests {
             );
         }
         assert_eq!(members(&login, &["a", "b"], false), None);
-        for ambiguous in [["a", "info"], ["a", "A@example.org"], ["a", "two words@"]] {
+        for ambiguous in [["info", "Info@example.org"], ["a", "A@example.org"], ["a", "two words@"]] {
             assert_eq!(members(&mail, &ambiguous, false), None, "{ambiguous:?}");
         }
+    }
+
+    #[test]
+    fn main_address_wins_over_the_alias_of_another_user() {
+        let mail = IdentityQuery::for_mail(imap("info@example.org").name);
+        let found = Entry::of_all(vec![entry("a"), entry("info"), entry("b")], false, &mail);
+        assert_eq!(found.unwrap().unwrap().address, "info");
     }
 
     #[test]

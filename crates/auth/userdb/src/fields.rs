@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use ipnet::IpNet;
+use mailstore::source_key::SourceId;
 use sasl::Restrictions;
 
 use crate::entry::Entry;
@@ -56,7 +57,8 @@ impl Entry {
             Field::User => value.clone_into(&mut self.address),
             Field::Quota => return self.with_quota(Some(value), 1),
             Field::Aliases => self.aliases.extend(items(value).map(str::to_owned)),
-            Field::StableId => self.id = (!value.is_empty()).then(|| (kind.to_owned(), value.into())),
+            Field::StableId if value.is_empty() => self.id = None,
+            Field::StableId => self.id = Some(SourceId { kind: kind.to_owned(), value: value.into() }),
             Field::Networks => restrict_networks(&mut self.restrictions, name, value),
             Field::Lock => self.restrictions.locked_by = Some(name.to_owned()),
             Field::Irrelevant => {}

@@ -5,14 +5,18 @@
 mod attributes;
 mod locks;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::future::BoxFuture;
 use ldap3::{
     Ldap, LdapConnAsync, LdapConnSettings, LdapError, LdapResult, Scope, SearchEntry, SearchOptions,
     SearchResult,
 };
-use sasl::{IdentityQuery, Secret};
+use mailstore::address::Address;
+use mailstore::source_key::SourceId;
+use sasl::{IdSearch, IdentityQuery, Secret};
 use tls::MailClient;
 use tokio::task::JoinSet;
 
@@ -124,19 +128,19 @@ impl LdapSource {
         Ok(Connection { ldap, _reader: tasks })
     }
 
-    /// Returns the entries that a query finds, and whether those are all.
+    /// Returns the entries that a filter finds, and whether those are all.
     async fn search(
         &self,
         route: Route<Connection>,
-        query: &IdentityQuery,
+        filter: &str,
+        entries_max: u16,
     ) -> Result<(Connection, (Vec<SearchEntry>, bool)), IdentityError> {
         let options = &self.options;
-        let filter = options.filter.filter(query);
         let mut connection = self.connect(route, options.login.as_ref()).await?;
         let found = connection
             .ldap
-            .with_search_options(SearchOptions::new().sizelimit(Entry::read_max(query).into()))
-            .search(&options.base, Scope::Subtree, &filter, attributes::wanted(options));
+            .with_search_options(SearchOptions::new().sizelimit(entries_max.into()))
+            .search(&options.base, Scope::Subtree, filter, attributes::wanted(options));
         let SearchResult(entries, result) = found.await?;
         if ![SUCCESS, SIZE_LIMIT_EXCEEDED].contains(&result.rc) {
             return Err(LdapError::from(result).into());
@@ -144,15 +148,33 @@ impl LdapSource {
         Ok((connection, (entries.into_iter().map(SearchEntry::construct).collect(), result.rc == SUCCESS)))
     }
 
-    async fn bind(
+    /// Searches for an ID, and confirms the entry with the ordinary filter, which may exclude users who have left.
+    async fn search_id(
         &self,
-        route: Route<Connection>,
-        dn: &str,
-        password: &Secret<String>,
-    ) -> Result<(Connection, bool), IdentityError> {
-        let mut connection = self.connect(route, None).await?;
-        let result = connection.ldap.simple_bind(dn, password.expose()).await?;
-        Ok((connection, verdict(result)?))
+        id: &SourceId,
+        former: &Address,
+    ) -> Result<IdSearch<Arc<Entry>>, IdentityError> {
+        // RFC 4515 §3 allows any octet to be escaped, and Active Directory's IDs are binary.
+        let octets: Vec<_> = id.value.iter().map(|octet| format!("\\{octet:02x}")).collect();
+        let filter = format!("({}={})", id.kind, octets.concat());
+        let (found, _) = self.searching.run(|route| Box::pin(self.search(route, &filter, 2))).await?;
+        let entry = match found.as_slice() {
+            [] => return Ok(IdSearch::Absent),
+            [only] => attributes::entry(only, &self.options),
+            _ => return Err(IdentityError::Ambiguous),
+        };
+        let Some(address) = entry.and_then(|entry| entry.address_under(former)) else {
+            return Ok(IdSearch::Excluded);
+        };
+        Ok(match self.find(&IdentityQuery::for_mail(address)).await? {
+            Some(entry) if entry.id.as_ref() == Some(id) => IdSearch::Found(Arc::new(entry)),
+            Some(_) | None => IdSearch::Excluded,
+        })
+    }
+
+    /// Returns the connection of a route once its server has responded on it.
+    async fn probe(&self, route: Route<Connection>) -> Result<(Connection, ()), IdentityError> {
+        ping(self.connect(route, None).await?).await
     }
 }
 
@@ -165,11 +187,26 @@ impl Source for LdapSource {
     }
 
     async fn find(&self, query: &IdentityQuery) -> Result<Option<Entry>, IdentityError> {
-        let (found, is_complete) = self.searching.run(|route| Box::pin(self.search(route, query))).await?;
+        let filter = self.options.filter.filter(query);
+        let entries_max = Entry::read_max(query);
+        let (found, is_complete) =
+            self.searching.run(|route| Box::pin(self.search(route, &filter, entries_max))).await?;
         let entries: Vec<_> =
             found.iter().filter_map(|found| attributes::entry(found, &self.options)).collect();
         let has_more = !is_complete || (found.len() > 1 && entries.len() < found.len());
         Entry::of_all(entries, has_more, query)
+    }
+
+    fn find_by_id<'a>(
+        &'a self,
+        id: &'a SourceId,
+        former: &'a Address,
+    ) -> Option<BoxFuture<'a, Result<IdSearch<Arc<Entry>>, IdentityError>>> {
+        // This also keeps a stored name that is no attribute out of the filter.
+        if !self.options.ids.contains(&id.kind) {
+            return None;
+        }
+        Some(Box::pin(self.search_id(id, former)))
     }
 
     async fn check(&self, dn: &str, password: &Secret<String>) -> Result<bool, IdentityError> {
@@ -177,8 +214,23 @@ impl Source for LdapSource {
         if password.expose().is_empty() {
             return Ok(false);
         }
-        self.checking.run(|route| Box::pin(self.bind(route, dn, password))).await
+        // A directory counts each refused bind towards its lockout.
+        self.checking
+            .run_once(
+                |route| Box::pin(self.probe(route)),
+                |connection| Box::pin(bind(connection, dn, password)),
+            )
+            .await
     }
+}
+
+async fn bind(
+    mut connection: Connection,
+    dn: &str,
+    password: &Secret<String>,
+) -> Result<(Connection, bool), IdentityError> {
+    let result = connection.ldap.simple_bind(dn, password.expose()).await?;
+    Ok((connection, verdict(result)?))
 }
 
 /// Reads the root entry without attributes. A refusal shows that the server responds, too.

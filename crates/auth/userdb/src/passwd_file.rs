@@ -1,7 +1,7 @@
 //! An identity source in Dovecot's passwd-file format: `user:password:uid:gid:gecos:home:shell:fields`.
 
-use std::collections::HashMap;
 use std::collections::hash_map::Entry as Slot;
+use std::collections::{BTreeMap, HashMap};
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -11,12 +11,16 @@ use async_trait::async_trait;
 use bulkhead::Bulkhead;
 use futures::future::BoxFuture;
 use mailstore::address::Address;
-use sasl::{IdentityQuery, Secret};
+use mailstore::source_key::SourceId;
+use sasl::{IdSearch, IdentityQuery, Secret};
 use tokio::sync::Mutex;
 
 use crate::entry::{Entry, StoredPassword};
 use crate::error::IdentityError;
 use crate::source::Source;
+
+/// The kind of the file's stable IDs.
+const ID_KIND: &str = "passwd-file";
 
 /// A passwd-file, which is reloaded when it changes.
 pub(crate) struct PasswdFile {
@@ -24,6 +28,8 @@ pub(crate) struct PasswdFile {
     /// The domain of users without one.
     default_domain: Option<Arc<str>>,
     read: Mutex<Option<(Stamp, Arc<Content>)>>,
+    /// The digest of what was read last.
+    digest: parking_lot::Mutex<Option<[u8; 32]>>,
     /// One thread. A timeout releases the lock, but not a call that hangs.
     bulkhead: Bulkhead,
 }
@@ -35,6 +41,8 @@ struct Content {
     users: Users,
     /// The sorted names of the lines whose field `user` has another address, by that address.
     login_names: HashMap<Address, Vec<Address>>,
+    /// The name of one line for each user who lists an alias, by that alias and the user's address.
+    aliases: HashMap<Address, BTreeMap<Address, Address>>,
 }
 
 impl Content {
@@ -48,7 +56,49 @@ impl Content {
         for names in login_names.values_mut() {
             names.sort();
         }
-        Self { users, login_names }
+        let mut aliases: HashMap<_, BTreeMap<_, _>> = HashMap::new();
+        for (name, entry) in users.iter().filter(|(_, entry)| !entry.aliases.is_empty()) {
+            // An address without a domain would inherit that of the alias.
+            let Some(address) = entry.address_under(name).filter(|address| address.domain().is_some()) else {
+                continue;
+            };
+            for alias in entry.aliases.iter().filter_map(|alias| Address::unquoted(alias)) {
+                let line =
+                    aliases.entry(alias).or_default().entry(address.clone()).or_insert_with(|| name.clone());
+                if *name < *line {
+                    line.clone_from(name);
+                }
+            }
+        }
+        Self { users, login_names, aliases }
+    }
+
+    /// Returns the line with a name. Mail also finds the users who list the name as an alias, unless it is somebody's main address.
+    fn find(&self, query: &IdentityQuery) -> Result<Option<Entry>, IdentityError> {
+        let line = self.users.get(&query.name);
+        if line.is_some() || !query.is_for_mail() || self.login_names.contains_key(&query.name) {
+            return Ok(line.cloned());
+        }
+        let names = self.aliases.get(&query.name).into_iter().flat_map(BTreeMap::values);
+        Entry::of_all(names.filter_map(|name| self.qualified(name, &query.name)).collect(), false, query)
+    }
+
+    /// Returns a line as the answer for another name, whose domain its address must not inherit.
+    fn qualified(&self, name: &Address, asked: &Address) -> Option<Entry> {
+        let mut entry = self.users.get(name)?.clone();
+        if name.domain() != asked.domain() {
+            entry.address = entry.address_under(name)?.to_string();
+        }
+        Some(entry)
+    }
+
+    fn find_by_id(&self, id: &SourceId, former: &Address) -> IdSearch<Arc<Entry>> {
+        let lines = self.users.iter().filter(|(_, entry)| entry.id.as_ref() == Some(id));
+        let first = lines.map(|(name, _)| name).min_by_key(|name| (name.domain() != former.domain(), *name));
+        match first.and_then(|name| self.qualified(name, former)) {
+            Some(entry) => IdSearch::Found(Arc::new(entry)),
+            None => IdSearch::Absent,
+        }
     }
 }
 
@@ -63,7 +113,13 @@ fn stamp(metadata: &Metadata) -> Stamp {
 
 impl PasswdFile {
     pub(crate) fn new(path: PathBuf, default_domain: Option<Arc<str>>) -> Self {
-        Self { path, default_domain, read: Mutex::new(None), bulkhead: Bulkhead::new(1) }
+        Self {
+            path,
+            default_domain,
+            read: Mutex::new(None),
+            digest: parking_lot::Mutex::new(None),
+            bulkhead: Bulkhead::new(1),
+        }
     }
 
     async fn access<T: Send + 'static>(&self, call: fn(&Path) -> std::io::Result<T>) -> std::io::Result<T> {
@@ -98,6 +154,7 @@ impl PasswdFile {
                     for (line, reason) in skipped {
                         tracing::warn!(%path, line, flaw = reason, "skipping invalid line in passwd-file");
                     }
+                    *self.digest.lock() = Some(*blake3::hash(&content).as_bytes());
                     *read = Some((now, Arc::new(Content::new(users))));
                 }
             }
@@ -108,7 +165,27 @@ impl PasswdFile {
 #[async_trait]
 impl Source for PasswdFile {
     async fn find(&self, query: &IdentityQuery) -> Result<Option<Entry>, IdentityError> {
-        Ok(self.content().await?.users.get(&query.name).cloned())
+        self.content().await?.find(query)
+    }
+
+    fn find_by_id<'a>(
+        &'a self,
+        id: &'a SourceId,
+        former: &'a Address,
+    ) -> Option<BoxFuture<'a, Result<IdSearch<Arc<Entry>>, IdentityError>>> {
+        if id.kind != ID_KIND {
+            return None;
+        }
+        Some(Box::pin(async move { Ok(self.content().await?.find_by_id(id, former)) }))
+    }
+
+    fn digest(&self) -> Option<[u8; 32]> {
+        *self.digest.lock()
+    }
+
+    async fn reload(&self) {
+        // The next lookup reports a failure.
+        drop(self.content().await);
     }
 
     fn login_names<'a>(
@@ -161,7 +238,7 @@ fn entry(name: &Address, password: &str, fields: &str) -> Entry {
     let mut entry = Entry::new(name.as_str().to_owned(), stored(password.trim()), Vec::new());
     for field in fields.split_ascii_whitespace() {
         let (key, value) = field.split_once('=').unwrap_or((field, ""));
-        entry = entry.with_field("passwd-file", &key.to_ascii_lowercase(), value);
+        entry = entry.with_field(ID_KIND, &key.to_ascii_lowercase(), value);
     }
     entry
 }

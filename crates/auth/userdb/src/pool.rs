@@ -2,7 +2,7 @@
 //!
 //! A request starts on an idle connection. Each time that an attempt fails or stays silent for its share of the timeout, another
 //! starts on a new connection to the next server, and the first response wins. Slow attempts keep running, so a slow server
-//! has the whole timeout.
+//! has the whole timeout. A request that must not be repeated, such as a bind with a user's password, races only for its connection.
 
 use std::time::Duration;
 
@@ -61,6 +61,20 @@ impl<C> State<C> {
     }
 }
 
+/// Moves a pool on from a server whose request has failed, or was cancelled by the caller's timeout.
+struct Unanswered<'a, C> {
+    pool: &'a Pool<C>,
+    server: Option<usize>,
+}
+
+impl<C> Drop for Unanswered<'_, C> {
+    fn drop(&mut self) {
+        if let Some(server) = self.server {
+            *self.pool.state.lock() = State::new((server + 1) % self.pool.servers);
+        }
+    }
+}
+
 impl<C> Pool<C> {
     /// `timeout` is the caller's time limit for a request.
     pub(crate) fn new(servers: usize, requests_max: usize, timeout: Duration) -> Self {
@@ -78,6 +92,32 @@ impl<C> Pool<C> {
         attempt: impl Fn(Route<C>) -> Attempt<'a, C, T>,
     ) -> Result<T, IdentityError> {
         let _permit = self.permits.acquire().await;
+        let (server, connection, response) = self.race(attempt).await?;
+        self.put(server, connection);
+        Ok(response)
+    }
+
+    /// Sends a request exactly once, on the first connection that `probe` finds alive. Unless its server responds, the next request
+    /// starts with another.
+    pub(crate) async fn run_once<'a, T>(
+        &self,
+        probe: impl Fn(Route<C>) -> Attempt<'a, C, ()>,
+        request: impl FnOnce(C) -> Attempt<'a, C, T>,
+    ) -> Result<T, IdentityError> {
+        let _permit = self.permits.acquire().await;
+        let (server, connection, ()) = self.race(probe).await?;
+        let mut unanswered = Unanswered { pool: self, server: Some(server) };
+        let (connection, response) = request(connection).await?;
+        unanswered.server = None;
+        self.put(server, connection);
+        Ok(response)
+    }
+
+    /// Returns the first response, with its server and connection.
+    async fn race<'a, T>(
+        &self,
+        attempt: impl Fn(Route<C>) -> Attempt<'a, C, T>,
+    ) -> Result<(usize, C, T), IdentityError> {
         let mut routes = self.routes().into_iter();
         let mut running = FuturesUnordered::new();
         let mut failure = IdentityError::NoServer;
@@ -87,10 +127,7 @@ impl<C> Pool<C> {
                 running.push(async move { (server, started.await) });
             }
             match timeout(self.patience, running.next()).await {
-                Ok(Some((server, Ok((connection, response))))) => {
-                    self.put(server, connection);
-                    return Ok(response);
-                }
+                Ok(Some((server, Ok((connection, response))))) => return Ok((server, connection, response)),
                 Ok(Some((server, Err(error)))) => {
                     tracing::debug!(
                         server,
@@ -163,6 +200,26 @@ mod tests {
             })
         });
         Some((response.await.ok()?, began.elapsed().as_secs()))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_bind_is_sent_once_and_a_silent_server_is_left() {
+        let pool = Pool::new(2, 8, Duration::from_secs(4));
+        let binds = Mutex::new(Vec::new());
+        for (seconds, is_answered) in [(3, true), (3, true), (1_000, false), (0, true)] {
+            let bound = pool.run_once(
+                |(Route::Idle(server) | Route::New(server))| Box::pin(async move { Ok((server, ())) }),
+                |server: usize| {
+                    binds.lock().push(server);
+                    Box::pin(async move {
+                        tokio::time::sleep(Duration::from_secs(seconds)).await;
+                        Ok((server, ()))
+                    })
+                },
+            );
+            assert_eq!(timeout(Duration::from_secs(4), bound).await.is_ok(), is_answered);
+        }
+        assert_eq!(*binds.lock(), [0, 0, 0, 1]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,9 +1,12 @@
 //! The trait that external identity sources implement.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use mailstore::address::Address;
-use sasl::{IdentityQuery, Secret};
+use mailstore::source_key::SourceId;
+use sasl::{IdSearch, IdentityQuery, Secret};
 
 use crate::entry::Entry;
 use crate::error::IdentityError;
@@ -22,6 +25,24 @@ pub(crate) trait Source: Send + Sync + 'static {
         let _ = address;
         None
     }
+
+    /// Returns the request for the [user with a stable ID](sasl::IdentitySource::find_by_id), if the source can be searched for it.
+    fn find_by_id<'a>(
+        &'a self,
+        id: &'a SourceId,
+        former: &'a Address,
+    ) -> Option<BoxFuture<'a, Result<IdSearch<Arc<Entry>>, IdentityError>>> {
+        let _ = (id, former);
+        None
+    }
+
+    /// Returns a digest of the users, if each node has its own copy of them.
+    fn digest(&self) -> Option<[u8; 32]> {
+        None
+    }
+
+    /// Reads such a copy again if it has changed.
+    async fn reload(&self) {}
 
     /// Checks a password by binding as the entry's DN. Only LDAP sources support this.
     async fn check(&self, dn: &str, password: &Secret<String>) -> Result<bool, IdentityError> {

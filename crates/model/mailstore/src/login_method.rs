@@ -7,19 +7,22 @@
 //! | 230, then lines of text | [`LoginMethod::AtSource`] |
 //! | Any others | [`LoginMethod::Password`] |
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use bytes::Bytes;
 
 use crate::account::Credentials;
 use crate::address::Address;
-use crate::source_key::SourceKey;
+use crate::source_key::{SourceId, SourceKey};
 use crate::time::Timestamp;
 
 const MEMBERS_ONLY: u8 = 229;
 const AT_SOURCE: u8 = 230;
 /// Separates the key, the linked address, the [`OwnerLookup`] and the login names. No address has a control character.
 const FIELD_SEPARATOR: char = '\n';
+/// Precedes each part of [`SourceFindings`], after those fields.
+const FINDING_SEPARATOR: char = '\u{1e}';
 /// Maximum number of login names that an account stores.
 const LOGIN_NAMES_MAX: usize = 8;
 
@@ -46,8 +49,24 @@ pub struct SourceLink {
     address: Option<Address>,
     owner_lookup: OwnerLookup,
     names: Vec<Address>,
+    findings: SourceFindings,
     /// The bytes that the other fields were decoded from, including any that this version does not understand.
     stored: Bytes,
+}
+
+/// What an account has learnt about its owner from their identity source. Version 0.6.0 cannot read it, so it stays empty until
+/// every node supports it.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct SourceFindings {
+    /// The owner's stable ID.
+    pub id: Option<SourceId>,
+    /// The addresses that the owner's entry lists. Those that the account has as aliases are the source's, and its other aliases are
+    /// the administrator's.
+    pub listed: BTreeSet<Address>,
+    /// Since when the source has not found the owner.
+    pub missing_since: Option<Timestamp>,
+    /// Whether staff have set a forward since then.
+    pub has_staff_forward: bool,
 }
 
 /// How an identity source finds the user who receives an account's mail.
@@ -142,9 +161,34 @@ impl SourceLink {
         self.owner_lookup
     }
 
-    /// Replaces the key.
+    /// Returns what the account has learnt about its owner.
     #[must_use]
-    pub fn with_key(self, key: Option<SourceKey>) -> Self {
+    pub fn findings(&self) -> &SourceFindings {
+        &self.findings
+    }
+
+    /// Returns since when the source has not found the owner.
+    #[must_use]
+    pub fn missing_since(&self) -> Option<Timestamp> {
+        match self.owner_lookup {
+            OwnerLookup::MissingSince(since) => Some(since),
+            OwnerLookup::ByAddress | OwnerLookup::ByLoginName => self.findings.missing_since,
+        }
+    }
+
+    /// Changes the findings.
+    #[must_use]
+    pub fn with_findings(mut self, change: impl FnOnce(&mut SourceFindings)) -> Self {
+        change(&mut self.findings);
+        self.encoded()
+    }
+
+    /// Replaces the key. The ID of another key is dropped.
+    #[must_use]
+    pub fn with_key(mut self, key: Option<SourceKey>) -> Self {
+        if key != self.key {
+            self.findings.id = None;
+        }
         Self { key, ..self }.encoded()
     }
 
@@ -164,12 +208,14 @@ impl SourceLink {
     /// A field that cannot be read counts as absent.
     fn decode(stored: Bytes) -> Self {
         let text = stored.get(1..).and_then(|text| std::str::from_utf8(text).ok()).unwrap_or_default();
+        let (text, findings) = text.split_once(FINDING_SEPARATOR).unwrap_or((text, ""));
+        let findings = SourceFindings::decode(findings);
         let mut fields = text.split(FIELD_SEPARATOR);
         let key = fields.next().and_then(SourceKey::parse);
         let address = fields.next().and_then(Address::parse);
         let owner_lookup = OwnerLookup::decode(fields.next().unwrap_or_default());
         let names = fields.filter_map(Address::parse).collect();
-        Self { key, address, owner_lookup, names, stored }
+        Self { key, address, owner_lookup, names, findings, stored }
     }
 
     /// Returns the link that storing the fields yields, after a change has outdated `stored`.
@@ -183,7 +229,42 @@ impl SourceLink {
                 text.push_str(field);
             }
         }
+        for finding in self.findings.encode() {
+            text.push(FINDING_SEPARATOR);
+            text.push_str(&finding);
+        }
         Self::decode([&[AT_SOURCE], text.as_bytes()].concat().into())
+    }
+}
+
+impl SourceFindings {
+    /// Returns the parts, each a tag and its values, separated by spaces.
+    fn encode(&self) -> Vec<String> {
+        let mut parts: Vec<_> = self.listed.iter().map(|alias| format!("listed {alias}")).collect();
+        parts.extend(self.id.as_ref().map(|id| format!("id {} {}", hex::encode(&id.value), id.kind)));
+        parts.extend(self.missing_since.map(|since| format!("missing {}", since.0)));
+        if self.has_staff_forward {
+            parts.push("forward".to_owned());
+        }
+        parts
+    }
+
+    fn decode(text: &str) -> Self {
+        let mut findings = Self::default();
+        for part in text.split(FINDING_SEPARATOR) {
+            match part.split_once(' ').unwrap_or((part, "")) {
+                ("listed", alias) => findings.listed.extend(Address::parse(alias)),
+                ("id", id) => {
+                    findings.id = id.split_once(' ').and_then(|(value, kind)| {
+                        Some(SourceId { kind: kind.to_owned(), value: hex::decode(value).ok()? })
+                    });
+                }
+                ("missing", millis) => findings.missing_since = millis.parse().ok().map(Timestamp),
+                ("forward", _) => findings.has_staff_forward = true,
+                _ => {}
+            }
+        }
+        findings
     }
 }
 
@@ -258,6 +339,21 @@ mod tests {
             let stored: Bytes = first.into_iter().chain(rest).collect();
             prop_assert_eq!(Credentials::from(Credentials(stored.clone()).login_method()).0, stored);
         }
+    }
+
+    #[test]
+    fn findings_follow_the_other_fields() {
+        let findings = SourceFindings {
+            id: Some(SourceId { kind: "objectGUID".to_owned(), value: vec![0, 0xff] }),
+            listed: [address("sales@example.org")].into(),
+            missing_since: Some(Timestamp(7)),
+            has_staff_forward: true,
+        };
+        let link = linked().with_findings(|stored| *stored = findings.clone());
+        let stored = b"\xe6\nanna@example.org\n\nweb12p1\nweb13p1\x1elisted sales@example.org\x1eid 00ff objectGUID\x1emissing 7\x1eforward";
+        assert_eq!(Credentials::from(link.clone()).0, &stored[..]);
+        assert_eq!((link.findings(), link.names()), (&findings, linked().names()));
+        assert_eq!(link.with_key(SourceKey::new("uuid", b"ben")).findings().id, None);
     }
 
     #[test]

@@ -7,6 +7,15 @@ use crate::address::Address;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SourceKey(Address);
 
+/// A user's stable ID as their source has it. Unlike its [key](SourceKey), it can be searched for.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct SourceId {
+    /// The attribute or the source that it comes from.
+    pub kind: String,
+    /// The value, which may be binary.
+    pub value: Vec<u8>,
+}
+
 impl SourceKey {
     /// Returns the key of an ID. `kind` names the attribute or the source that it comes from.
     #[must_use]

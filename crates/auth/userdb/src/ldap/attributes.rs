@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use ldap3::SearchEntry;
+use mailstore::source_key::SourceId;
 use sasl::Secret;
 
 use super::{LdapOptions, locks};
@@ -31,7 +32,10 @@ pub(super) fn entry(found: &SearchEntry, options: &LdapOptions) -> Option<Entry>
         _ => alias.clone(),
     });
     let mut entry = Entry::new(address.clone(), password, aliases.collect());
-    entry.id = options.ids.iter().find_map(|name| Some((name.clone(), first_value(found, name)?.to_vec())));
+    entry.id = options
+        .ids
+        .iter()
+        .find_map(|name| Some(SourceId { kind: name.clone(), value: first_value(found, name)?.to_vec() }));
     entry.restrictions = locks::restrictions(|name| first_value(found, name), jiff::Timestamp::now());
     if let (Some(name), networks @ [_, ..]) = (&options.networks, values(&options.networks)) {
         restrict_networks(&mut entry.restrictions, name, &networks.join(","));
