@@ -24,6 +24,9 @@ use sasl::{
     looks_like_digest,
 };
 
+/// Dovecot's field for a user who receives mail, but may not log in.
+const NO_LOGIN: &str = "nologin";
+
 /// Defaults for what the file does not specify.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FileOptions {
@@ -60,8 +63,10 @@ pub(crate) struct Line {
 #[derive(Debug)]
 pub(crate) struct ListedAccount {
     pub(crate) address: Address,
-    /// `None` for a lock marker.
+    /// `None` for a lock marker, and with `nologin`.
     pub(crate) secret: Option<SecretChange>,
+    /// False with `nologin`.
+    pub(crate) may_log_in: bool,
     pub(crate) limits: Option<QuotaLimits>,
     pub(crate) aliases: Vec<Address>,
     pub(crate) login_rules: LoginRules,
@@ -221,19 +226,24 @@ impl Fields<'_> {
             Some(_) | None => Address::for_new_account(self.address),
         };
         let address = address.ok_or(LineError::Address)?;
+        let mut may_log_in = true;
         for (switch, text) in &self.switches {
-            if !switch.is_active(text)? {
-                return Err(LineError::Inactive(address));
+            match (switch.is_active(text)?, switch.name.trim_prefix("is_")) {
+                (true, _) => {}
+                (false, NO_LOGIN) => may_log_in = false,
+                (false, _) => return Err(LineError::Inactive(address)),
             }
         }
         let alias = |text: &str| Address::for_new_alias(text).ok_or(LineError::Alias);
         Ok(ListedAccount {
             address,
-            secret: self.secret(options)?,
+            // A password would still open the self-service pages, which no login rule governs.
+            secret: if may_log_in { self.secret(options)? } else { None },
+            may_log_in,
             limits: quota::limits(self.quota, options.quota_unit)?,
             aliases: split_list(self.aliases).map(alias).collect::<Result<_, _>>()?,
             login_rules: LoginRules {
-                protocols: protocols(self.protocols)?,
+                protocols: if may_log_in { protocols(self.protocols)? } else { Protocols::NONE },
                 networks: networks(self.networks).map_err(|_| LineError::Network)?,
             },
         })

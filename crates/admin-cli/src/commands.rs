@@ -40,25 +40,25 @@ pub(crate) mod undelete;
 
 use std::path::Path;
 
+use host::bounded_file;
 use mailstore::ports::AccountSelector;
 
 use crate::console::Console;
 use crate::error::CliError;
 
-/// Reads a file, or standard input for `-`.
-fn read(file: &Path, console: &mut Console<'_>) -> Result<Vec<u8>, CliError> {
+/// Reads a file, or standard input for `-`, unless it has more than `bytes_max` bytes.
+fn read(file: &Path, bytes_max: u64, console: &mut Console<'_>) -> Result<Vec<u8>, CliError> {
     let content = if file == Path::new("-") {
-        let mut content = Vec::new();
-        console.input.read_to_end(&mut content).map(|_| content)
+        bounded_file::read_from(&mut *console.input, bytes_max)
     } else {
-        std::fs::read(file)
+        bounded_file::read(file, bytes_max)
     };
     content.map_err(|source| CliError::File { path: file.to_owned(), source })
 }
 
 /// Reads a text file in any common encoding, or standard input for `-`.
-fn read_text(file: &Path, console: &mut Console<'_>) -> Result<String, CliError> {
-    let decoded = crate::account_file::text::decode(&read(file, console)?, None);
+fn read_text(file: &Path, bytes_max: u64, console: &mut Console<'_>) -> Result<String, CliError> {
+    let decoded = crate::account_file::text::decode(&read(file, bytes_max, console)?, None);
     decoded.map(|decoded| decoded.text).map_err(|error| invalid(format!("{}: {error}", file.display())))
 }
 

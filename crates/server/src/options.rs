@@ -79,7 +79,8 @@ pub fn faces_clients(settings: &Settings) -> bool {
 /// Reads a secret from the file that a setting names.
 pub fn read_secret(option: &str, file: &Path) -> Result<Secret<String>, Failure> {
     let context = format!("settings: `{option}` ({})", file.display());
-    let secret = host::text_file::read(file).or_exit(Exit::Config, context)?;
+    let secret =
+        host::text_file::read(file, host::bounded_file::SECRET_BYTES_MAX).or_exit(Exit::Config, context)?;
     // The trailing newline that editors add is not part of the secret.
     Ok(secret.trim_end_matches('\n').to_owned().into())
 }

@@ -1,6 +1,6 @@
 //! Dovecot's passwd-file: `user:password:uid:gid:gecos:home:shell:extra fields`.
 
-use super::{Fields, FileOptions, Line, Switch};
+use super::{Fields, FileOptions, Line, NO_LOGIN, Switch};
 
 /// Default scheme for hashes without a prefix.
 const SCHEME: &str = "CRYPT";
@@ -39,8 +39,8 @@ fn entry(line: &str, number: usize, options: &FileOptions) -> Line {
         let found = fields.find(|(known, _)| known.trim_prefix("userdb_") == name);
         found.map(|(_, value)| value).unwrap_or_default()
     };
-    let is_blocked = extra.split_whitespace().any(|field| field.starts_with("nologin"));
-    let nologin = Switch { name: "nologin".to_owned(), is_negative: true };
+    let is_blocked = extra.split_whitespace().any(|field| field.starts_with(NO_LOGIN));
+    let nologin = Switch { name: NO_LOGIN.to_owned(), is_negative: true };
     let fields = Fields {
         address,
         password: &password,

@@ -17,7 +17,7 @@ const PROTOCOLS: &[&str] = &["protocols"];
 const NETWORKS: &[&str] = &["networks", "allow_nets"];
 /// Every column with one of these names counts, with or without the prefix `is_`.
 const ACTIVE: &[&str] = &["active", "enabled"];
-const INACTIVE: &[&str] = &["disabled", "inactive", "suspended", "locked", "blocked", "nologin"];
+const INACTIVE: &[&str] = &["disabled", "inactive", "suspended", "locked", "blocked", super::NO_LOGIN];
 
 /// The column index of each field.
 struct Columns {

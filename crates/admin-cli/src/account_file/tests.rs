@@ -251,7 +251,20 @@ bob@example.org:ab4Tjsm4jt25g::::::nologin=y
     );
     // Dovecot also treats a value without a scheme as a crypt(3) hash.
     assert_eq!(summary[4], "7 eve@example.org: malformed password hash");
-    assert_eq!(summary[5], "8 bob@example.org: the account is marked inactive");
+}
+
+#[test]
+fn nologin_user_gets_an_account_without_password_or_protocols() {
+    let files = [
+        "bob@example.org:ab4Tjsm4jt25g::::::nologin=y\n",
+        "bob@example.org:::::::nologin\n",
+        "address,password,nologin\nbob@example.org,secret,1\n",
+    ];
+    for file in files {
+        let lines = read(file.as_bytes(), &FileOptions::default()).expect("parsed").lines;
+        let account = lines[0].account.as_ref().expect("an account");
+        assert!(account.secret.is_none() && account.login_rules.protocols == Protocols::NONE, "{file}");
+    }
 }
 
 #[test]

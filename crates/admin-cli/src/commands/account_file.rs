@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use encoding_rs::Encoding;
 use futures::StreamExt;
+use host::bounded_file::LIST_BYTES_MAX;
 use mailstore::account::QuotaLimits;
 use mailstore::ports::Administration;
 use serde_json::json;
@@ -87,7 +88,7 @@ pub(super) async fn add(
     service: &dyn Administration,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    let file = account_file::read(&read(path, console)?, &arguments.options())?;
+    let file = account_file::read(&read(path, LIST_BYTES_MAX, console)?, &arguments.options())?;
     if let Some(encoding) = file.guessed {
         writeln!(
             console.errors,

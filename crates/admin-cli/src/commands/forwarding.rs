@@ -146,7 +146,8 @@ pub(crate) async fn vacation(
     let (vacation, done) = match command {
         VacationCommand::Set(arguments) => {
             let text = match &arguments.file {
-                Some(file) => read_text(file, console)?,
+                // In UTF-16 and with CRLF, a file can be four times as large as its text.
+                Some(file) => read_text(file, 4 * mailstore::forwarding::VACATION_BYTES_MAX as u64, console)?,
                 None => arguments.text.clone().unwrap_or_default(),
             };
             let vacation = Vacation {

@@ -21,7 +21,7 @@ use crate::output::{Format, confirm, json};
 pub struct AllowArguments {
     #[command(flatten)]
     pub(crate) account: AccountArgument,
-    /// Allowed protocols, comma-separated (imap, pop3, managesieve, submission), or `all`
+    /// Allowed protocols, comma-separated (imap, pop3, managesieve, submission), `all` or `none`
     #[arg(long, value_name = "NAMES", value_parser = parse_protocols, required_unless_present = "networks")]
     pub(crate) protocols: Option<Protocols>,
     /// Allowed client addresses and networks, comma-separated (e.g. 192.0.2.0/24), or `all`
@@ -125,6 +125,9 @@ fn row(view: AppPasswordView) -> [String; 4] {
 fn parse_protocols(text: &str) -> Result<Protocols, &'static str> {
     if text.eq_ignore_ascii_case("all") {
         return Ok(Protocols::ALL);
+    }
+    if text.eq_ignore_ascii_case("none") {
+        return Ok(Protocols::NONE);
     }
     match Protocols::named(split_list(text)) {
         Some(named) if split_list(text).next().is_some() => Ok(named),

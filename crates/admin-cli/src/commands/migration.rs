@@ -106,7 +106,7 @@ fn all(arguments: &AccountsArguments, console: &mut Console<'_>) -> Result<Vec<A
     let Some(path) = arguments.file.as_deref() else {
         return Ok(accounts);
     };
-    let listed = read(path, console)?;
+    let listed = read(path, host::bounded_file::LIST_BYTES_MAX, console)?;
     let text = host::text_file::decode(&listed)
         .map_err(|source| CliError::File { path: path.to_owned(), source })?;
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());

@@ -190,7 +190,10 @@ async fn put(
 ) -> Result<(), CliError> {
     let name = &new.script.name;
     let owner = named(account);
-    let script = Script { name: name.clone(), content: read(&new.file, console)?.into() };
+    let script = Script {
+        name: name.clone(),
+        content: read(&new.file, mailstore::limits::SCRIPT_BYTES_MAX, console)?.into(),
+    };
     let known = service.script_list(account).await?;
     if known.sizes.contains_key(name) {
         let loss = format!("The script {name} of {owner} will be replaced.");

@@ -296,7 +296,7 @@ impl TargetArguments {
         let Some(file) = &self.file else {
             return Ok(targets);
         };
-        for (index, line) in read_text(file, console)?
+        for (index, line) in read_text(file, host::bounded_file::LIST_BYTES_MAX, console)?
             .lines()
             .enumerate()
             .filter(|(_, line)| !line.trim_start().starts_with('#'))

@@ -3,7 +3,6 @@
 mod report;
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -11,6 +10,7 @@ use bytes::Bytes;
 use host::exit::{Exit, Failure, OrExit};
 use host::output;
 use mail_message::entity::fields_named;
+use mailstore::limits::SCRIPT_BYTES_MAX;
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
 use server::Machine;
@@ -50,13 +50,13 @@ pub fn test(arguments: &SettingsArguments, test: &SieveTestArguments) -> Result<
     }
 }
 
-fn read(file: &Path) -> Result<Vec<u8>, Failure> {
-    fs::read(file).or_exit(Exit::Data, file.display())
+fn read(file: &Path, bytes_max: u64) -> Result<Vec<u8>, Failure> {
+    host::bounded_file::read(file, bytes_max).or_exit(Exit::Data, file.display())
 }
 
 /// Compiles a script under the limits for user scripts.
 fn compiled(settings: &Settings, file: &Path) -> Result<Arc<Script>, Failure> {
-    let script = Script::compile(&read(file)?, &options::sieve::language(settings));
+    let script = Script::compile(&read(file, SCRIPT_BYTES_MAX)?, &options::sieve::language(settings));
     let script =
         script.map_err(|errors| Failure::of_lines(Exit::Data, format_diagnostics(file, &errors).collect()));
     script.map(Arc::new)
@@ -74,7 +74,7 @@ fn dry_run(settings: &Settings, test: &SieveTestArguments) -> Result<TestReport,
         output::print_error(&error);
     }
     let site = site.current();
-    let message = Bytes::from(read(&test.message)?);
+    let message = Bytes::from(read(&test.message, options::storage::message_bytes_max(settings))?);
     let options = options::sieve::filter(settings, &compose::host_name(settings));
     let run = RunOptions { trace: true, ..options.run.clone() };
     let mut context = context(test, message, options, Arc::clone(&site));
@@ -163,6 +163,7 @@ fn included(
 #[cfg(test)]
 mod tests {
     use std::ffi::OsString;
+    use std::fs;
 
     use clap::Parser;
     use testkit::settings_of;

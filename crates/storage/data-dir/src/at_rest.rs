@@ -222,7 +222,7 @@ fn masters(settings: &Settings) -> Result<Option<MasterKeys>, Failure> {
     let fail = |problem: &str, hint: &str| {
         Failure::new(Exit::Config, file_diagnostics::line(SETTING, file, problem, hint))
     };
-    let text = host::text_file::read(file).map_err(|error| {
+    let text = host::text_file::read(file, host::bounded_file::SECRET_BYTES_MAX).map_err(|error| {
         let problem = file_diagnostics::unreadable(&error, "this user");
         fail(&problem, "correct the path or create the file")
     })?;

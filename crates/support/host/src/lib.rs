@@ -7,6 +7,7 @@
 
 #![deny(missing_docs)]
 
+pub mod bounded_file;
 pub mod core_dumps;
 pub mod durable_file;
 pub mod exit;

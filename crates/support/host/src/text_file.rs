@@ -1,13 +1,13 @@
 //! Reads text files in the Unicode encodings that editors save.
 
+use std::io;
 use std::path::Path;
-use std::{fs, io};
 
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
-/// Reads a file with [`decode`].
-pub fn read(file: &Path) -> io::Result<String> {
-    decode(&fs::read(file)?)
+/// Reads a file of at most `bytes_max` bytes with [`decode`].
+pub fn read(file: &Path, bytes_max: u64) -> io::Result<String> {
+    decode(&crate::bounded_file::read(file, bytes_max)?)
 }
 
 /// Decodes UTF-8 or UTF-16, strips the byte order mark and normalizes line endings to LF.

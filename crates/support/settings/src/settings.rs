@@ -1,6 +1,7 @@
 //! The `Settings` struct and how it is loaded.
 
-use std::io::ErrorKind;
+use std::fs::File;
+use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use crate::checks;
@@ -239,8 +240,19 @@ impl Default for Settings {
     }
 }
 
+fn read_bounded(path: &Path) -> io::Result<String> {
+    const MEBIBYTES_MAX: u64 = 4;
+    let mut file = File::open(path)?.take((MEBIBYTES_MAX << 20) + 1);
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes)?;
+    if file.limit() == 0 {
+        return Err(io::Error::other(format!("larger than the limit of {MEBIBYTES_MAX} MiB")));
+    }
+    String::from_utf8(bytes).map_err(|_| ErrorKind::InvalidData.into())
+}
+
 fn read_file(path: &Path, problems: &mut Vec<Problem>) -> Option<(PathBuf, String)> {
-    match std::fs::read_to_string(path) {
+    match read_bounded(path) {
         Ok(text) => Some((path.to_owned(), text)),
         Err(error) => {
             let origin = Origin::File { path: path.to_owned(), line: 0, column: 0 };

@@ -1,7 +1,7 @@
 //! Reading and writing certificate files.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
@@ -20,12 +20,28 @@ pub(crate) enum Visibility {
 
 /// Reads a whole file into a buffer that is zeroized on drop.
 pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, TlsError> {
-    fs::read(path).map(Zeroizing::new).map_err(|source| TlsError::ReadFile { path: path.to_owned(), source })
+    read_bounded(path)
+        .map(Zeroizing::new)
+        .map_err(|source| TlsError::ReadFile { path: path.to_owned(), source })
+}
+
+fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
+    const MEBIBYTES_MAX: u64 = 4;
+    let file = File::open(path)?;
+    let size = file.metadata()?.len().min(MEBIBYTES_MAX << 20);
+    // A reallocation would leave a copy of a key in memory.
+    let mut bytes = Vec::with_capacity(usize::try_from(size).unwrap_or(0) + 1);
+    let mut file = file.take((MEBIBYTES_MAX << 20) + 1);
+    file.read_to_end(&mut bytes)?;
+    if file.limit() == 0 {
+        return Err(io::Error::other(format!("larger than the limit of {MEBIBYTES_MAX} MiB")));
+    }
+    Ok(bytes)
 }
 
 /// Returns the whole file, or `None` when there is none.
 pub(crate) fn read_if_present(path: &Path) -> Result<Option<Vec<u8>>, TlsError> {
-    match fs::read(path) {
+    match read_bounded(path) {
         Ok(content) => Ok(Some(content)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(source) => Err(TlsError::ReadFile { path: path.to_owned(), source }),

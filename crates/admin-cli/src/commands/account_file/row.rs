@@ -2,6 +2,7 @@
 
 use mailstore::account::{AccountState, QuotaLimits};
 use mailstore::address::Address;
+use mailstore::login::Protocols;
 use mailstore::ports::{AccountAdd, AccountSelector, Administration, SecretChange};
 use mailstore::query::AccountInfo;
 use mailstore::{Rejection, StoreError};
@@ -74,6 +75,13 @@ impl Row {
         // PostfixAdmin lists every account as its own alias.
         aliases.retain(|alias| alias != address);
         self.outcome = Some(match added.await {
+            Ok(_) if !account.may_log_in => {
+                self.notices.push(
+                    "marked nologin: added without a password or protocols, so it only receives mail"
+                        .to_owned(),
+                );
+                Outcome::Added(address.clone(), PasswordWarning::Nothing)
+            }
             Ok(_) if account.secret.is_none() => {
                 self.notices.push(format!(
                     "added without a password, because the file has a lock marker; set one with \
@@ -87,6 +95,14 @@ impl Row {
                     let subject = Subject::default().with_address(address);
                     return self.refuse("cannot add ", subject.explain(error.into(), service).await);
                 };
+                let allows_logins = info.account.state == AccountState::Active
+                    && info.login_rules.protocols != Protocols::NONE;
+                if allows_logins && !account.may_log_in {
+                    self.refusals.push(format!(
+                        "marked nologin, but the account exists and can log in; block that with \
+                         `facteur account allow {address} --protocols none`"
+                    ));
+                }
                 self.notices.extend(differences(account, &info));
                 // An earlier run may have stopped before adding the aliases.
                 aliases.retain(|alias| !info.aliases.contains(alias));
@@ -132,7 +148,7 @@ fn differences(listed: &ListedAccount, info: &AccountInfo) -> Option<String> {
     let has_other_limits = listed.limits.is_some_and(|limits| limits != info.account.limits);
     let differences = [
         (info.account.state == AccountState::Suspended, "it is suspended"),
-        (listed.secret.is_none(), "any password that it has still works"),
+        (listed.secret.is_none() && listed.may_log_in, "any password that it has still works"),
         (has_other_limits, "it has another quota"),
         (listed.login_rules != info.login_rules, "it has other login rules"),
     ];

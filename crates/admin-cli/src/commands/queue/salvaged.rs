@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use host::bounded_file;
 use mailstore::plural::counted;
 use mailstore::ports::backup::Backups;
 use mailstore::{AccountId, Rejection, StoreError};
@@ -84,13 +85,17 @@ fn messages_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
+/// The largest message that any settings admit.
+const MESSAGE_BYTES_MAX: u64 = 1 << 30;
+
 fn is_message(file: &Path) -> bool {
     file.extension().is_some_and(|extension| extension == "eml")
 }
 
 async fn queue(file: &Path, service: &dyn Backups) -> Result<Outcome, StoreError> {
     let account = file.file_name().and_then(|name| AccountId::from_hex(name.to_str()?.split_once('-')?.0));
-    let reason = match (account, fs::read(file.with_extension("envelope")), fs::read(file)) {
+    let envelope = bounded_file::read(&file.with_extension("envelope"), bounded_file::SECRET_BYTES_MAX);
+    let reason = match (account, envelope, bounded_file::read(file, MESSAGE_BYTES_MAX)) {
         (Some(account), Ok(envelope), Ok(message)) => {
             match service.queue_salvaged(account, envelope.into(), message.into()).await {
                 Ok(true) => return Ok(Outcome::Queued),

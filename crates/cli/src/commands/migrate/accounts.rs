@@ -2,6 +2,7 @@
 
 use admin_cli::{PasswordPrompt, TerminalPrompt};
 use futures::{StreamExt, stream};
+use host::bounded_file::LIST_BYTES_MAX;
 use host::exit::{Exit, Failure, OrExit};
 use import::{AccountEntry, Finding, Storage};
 use mailstore::account::AccountState;
@@ -31,7 +32,7 @@ impl AccountList {
         logs_in: bool,
     ) -> Result<Self, Failure> {
         if let Some(file) = &arguments.accounts {
-            let text = host::text_file::read(file).or_exit(Exit::Data, file.display())?;
+            let text = host::text_file::read(file, LIST_BYTES_MAX).or_exit(Exit::Data, file.display())?;
             let (accounts, invalid) = import::read_accounts(&text);
             if accounts.is_empty() && invalid.is_empty() {
                 return Err(Failure::new(Exit::Data, format!("{}: lists no account", file.display())));
