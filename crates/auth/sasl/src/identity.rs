@@ -188,6 +188,11 @@ pub trait IdentitySource: Send + Sync + 'static {
     /// # Errors
     /// As [`look_up`](Self::look_up).
     async fn check(&self, query: &IdentityQuery, password: &Secret<String>) -> Result<bool, AuthError>;
+
+    /// Returns whether it can know users who have no account here.
+    fn is_external(&self) -> bool {
+        true
+    }
 }
 
 /// The built-in identity source: accounts in the mail store, each with its own verifiers.
@@ -196,6 +201,10 @@ pub struct StoredAccounts;
 
 #[async_trait]
 impl IdentitySource for StoredAccounts {
+    fn is_external(&self) -> bool {
+        false
+    }
+
     async fn look_up(
         &self,
         _: &IdentityQuery,

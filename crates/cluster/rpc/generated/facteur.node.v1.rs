@@ -611,6 +611,9 @@ pub struct DomainResponse {
     /// Whether the node may have been reverted to a snapshot, and so may lack addresses.
     #[prost(bool, tag = "8")]
     pub is_unconfirmed: bool,
+    /// Whether the node is known to have no identity source.
+    #[prost(bool, tag = "9")]
+    pub lacks_identity_source: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AccountsNamingRequest {

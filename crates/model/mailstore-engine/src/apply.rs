@@ -34,6 +34,7 @@ mod messages;
 mod numbering;
 mod offload;
 mod outgoing;
+mod pacing;
 mod recent;
 mod redate;
 mod removal;
@@ -261,6 +262,7 @@ fn run_with_policy(
     if let Some(policy) = policy {
         guard::check(work, policy)?;
     }
+    work.pacing = pacing::Pacing::of(work, command, policy);
     if let Command::Emails(command) = command {
         // An edit of Emails is a series of IMAP commands, each of which passes through this function again.
         return emails::run(work, command, policy);

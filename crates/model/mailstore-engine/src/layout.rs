@@ -83,6 +83,7 @@ pub(crate) mod key;
 pub(crate) mod login;
 pub(crate) mod offload;
 pub(crate) mod outgoing;
+pub(crate) mod pace;
 pub(crate) mod packing;
 pub(crate) mod raw_value;
 pub(crate) mod rights;

@@ -371,7 +371,7 @@ pub struct SetDomainPolicy {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DomainCommand {
-    #[prost(oneof = "domain_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "domain_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
     pub kind: ::core::option::Option<domain_command::Kind>,
 }
 /// Nested message and enum types in `DomainCommand`.
@@ -392,6 +392,10 @@ pub mod domain_command {
         ChangeLinks(super::LinkChange),
         #[prost(message, tag = "7")]
         RecordSurvey(super::Survey),
+        #[prost(message, tag = "8")]
+        Claim(super::Unit),
+        #[prost(message, tag = "9")]
+        Lapse(super::Unit),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3233,6 +3237,9 @@ pub struct EntryPolicy {
     pub has_full_history: bool,
     #[prost(bool, tag = "14")]
     pub keeps_unusual_logins: bool,
+    /// When a leader without a peer and a backup started, in milliseconds since 1970. Counters skip to their bounds of that time.
+    #[prost(uint64, optional, tag = "20")]
+    pub started: ::core::option::Option<u64>,
 }
 /// The Message-IDs in the header of a reply, each as the THREADID that it would name.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4716,6 +4723,22 @@ pub struct CountersRow {
     pub overdraft_bytes: u64,
     #[prost(uint64, tag = "66")]
     pub overdraft_messages: u64,
+    /// The bounds of modseq, uid_validity and next_mailbox.
+    #[prost(message, optional, tag = "100")]
+    pub modseq_pace: ::core::option::Option<Pace>,
+    #[prost(message, optional, tag = "101")]
+    pub uid_validity_pace: ::core::option::Option<Pace>,
+    #[prost(message, optional, tag = "102")]
+    pub mailbox_pace: ::core::option::Option<Pace>,
+}
+/// The point from which the lower bound of a counter rises with time.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Pace {
+    /// Milliseconds since 1970.
+    #[prost(uint64, tag = "1")]
+    pub time: u64,
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
 }
 /// The account fields that administrators change.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4814,6 +4837,9 @@ pub struct MailboxRow {
     /// Set if messages were imported into the mailbox.
     #[prost(message, optional, tag = "200")]
     pub imports: ::core::option::Option<Imports>,
+    /// The bound of UIDNEXT.
+    #[prost(message, optional, tag = "4")]
+    pub uid_pace: ::core::option::Option<Pace>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Imports {

@@ -111,7 +111,7 @@ pub enum Hosting {
     On,
     /// The site has switched that off.
     Off,
-    /// No administrator has added the domain: it exists because of a login or an alias.
+    /// No administrator has added the domain: it exists because of a login or an alias, or has [lapsed](Domain::has_lapsed).
     Unclaimed,
 }
 
@@ -220,10 +220,11 @@ impl DomainChange {
         Self { name, settings, fields }
     }
 
-    /// Returns whether the domain is [unclaimed](Hosting::Unclaimed), and this change ends that.
+    /// Returns whether the domain is [unclaimed](Hosting::Unclaimed), and this change ends that. Any change claims a domain that has
+    /// lapsed, as it would create a missing one.
     #[must_use]
     pub fn claims(&self, domain: &Domain) -> bool {
-        domain.settings.hosting == Hosting::Unclaimed && self.is_claim()
+        domain.has_lapsed() || (domain.settings.hosting == Hosting::Unclaimed && self.is_claim())
     }
 
     /// Returns whether the change would claim an unclaimed domain.
@@ -296,6 +297,18 @@ impl Domain {
     #[must_use]
     pub fn has_accounts_or_teams(&self) -> bool {
         self.accounts > 0 || self.teams > 0
+    }
+
+    /// Returns whether the domain is hosted only because of accounts or team addresses that have left it.
+    #[must_use]
+    pub fn may_lapse(&self) -> bool {
+        self.configured.is_none() && self.settings.hosting == Hosting::On && !self.has_accounts_or_teams()
+    }
+
+    /// Returns whether [`DomainCommand::Lapse`] has ended its hosting. Every other unclaimed domain was created with settings.
+    #[must_use]
+    pub fn has_lapsed(&self) -> bool {
+        self.configured.is_none() && self.settings.hosting == Hosting::Unclaimed
     }
 
     /// Returns the settings that are copied into its accounts.
@@ -405,6 +418,10 @@ pub enum DomainCommand {
     ChangeLinks(LinkChange),
     /// Replaces the survey, unless the domain is missing.
     RecordSurvey(Box<Survey>),
+    /// Hosts an unclaimed domain because an administrator adds an address to it. That does not count as configuring it.
+    Claim,
+    /// Stops hosting a domain if it [may lapse](Domain::may_lapse). Its next account hosts it again.
+    Lapse,
 }
 
 /// A change to the index of a domain.
@@ -442,6 +459,8 @@ pub struct DomainLookup {
     pub has_links: bool,
     /// Whether the node may have been reverted to a snapshot, and so may lack addresses.
     pub is_unconfirmed: bool,
+    /// Whether the node is known to have no identity source.
+    pub lacks_identity_source: bool,
     /// The domain, if it exists.
     pub domain: Option<Domain>,
 }

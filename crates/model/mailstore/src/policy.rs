@@ -11,6 +11,7 @@ use crate::mailbox::SpecialUse;
 use crate::name::MailboxName;
 use crate::support::Attribution;
 use crate::threading::Lineage;
+use crate::time::Timestamp;
 use crate::undelete::{Deletion, UndeleteCommand};
 use crate::webhook::EventKinds;
 
@@ -51,6 +52,9 @@ pub struct EntryPolicy {
     pub keeps_unusual_logins: bool,
     /// Who or what caused the entry.
     pub attribution: Option<Box<Attribution>>,
+    /// When the leader started, if nothing would tell it that its data has been put back from a copy. The counters that the entry
+    /// uses then skip the numbers that a lost run may have assigned.
+    pub started: Option<Timestamp>,
 }
 
 /// How far a leader trusts its clock.
@@ -130,6 +134,7 @@ impl EntryPolicy {
             has_full_history: self.has_full_history,
             keeps_unusual_logins: self.keeps_unusual_logins,
             attribution: None,
+            started: self.started,
         }
     }
 }

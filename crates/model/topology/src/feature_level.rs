@@ -18,6 +18,12 @@ impl FeatureLevel {
     pub const INVITATIONS: Self = Self(17);
     /// A cluster balances and splits unless its settings say otherwise.
     pub const GROWTH_BY_DEFAULT: Self = Self(17);
+    /// A server without a peer and a backup skips the numbers that a lost run may have assigned.
+    pub const PACED_NUMBERS: Self = Self(17);
+    /// A domain that nobody has configured stops being hosted with its last address.
+    pub const LAPSING_DOMAINS: Self = Self(17);
+    /// Users are warned of a nearly full quota unless the settings say otherwise.
+    pub const QUOTA_WARNING_BY_DEFAULT: Self = Self(17);
     /// An account records its last use, and the topology since when that is so.
     pub const LAST_USE: Self = Self(16);
     /// The level of version 0.5.0.

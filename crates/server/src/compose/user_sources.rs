@@ -70,4 +70,8 @@ impl IdentitySource for ClusterSources {
     async fn check(&self, query: &IdentityQuery, password: &Secret<String>) -> Result<bool, AuthError> {
         self.local.check(query, password).await
     }
+
+    fn is_external(&self) -> bool {
+        self.local.is_external()
+    }
 }

@@ -181,6 +181,7 @@ pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOp
         search_budget: limits.command_cpu_max,
         refresh_timeout: refresh_timeout(settings),
         policy: super::accounts::entry_policy(settings),
+        may_be_put_back: settings.backup.destination.is_none(),
         budgets: budgets(settings),
         sharing: super::accounts::sharing(settings),
         email_views_bytes_max: memory.summary_cache.as_usize().max(memory.bytes.as_usize() / 10),
@@ -281,6 +282,11 @@ fn quota(settings: &Settings) -> QuotaOptions {
             levels,
             subject: quota.warning_subject.clone(),
             text: quota.warning_text.clone(),
+            feature_level: if settings.is_set("quota.warnings") {
+                0
+            } else {
+                topology::FeatureLevel::QUOTA_WARNING_BY_DEFAULT.0
+            },
         }),
     }
 }

@@ -33,6 +33,8 @@ pub struct StoreOptions {
     pub undelete: UndeleteOptions,
     /// The policy of the entries that this node proposes.
     pub policy: EntryPolicy,
+    /// Whether no backup would show that the data has been put back from a copy. A node without a peer then assumes that at every start.
+    pub may_be_put_back: bool,
     /// The site's settings for sharing.
     pub sharing: SharingOptions,
     /// The budgets of each account.

@@ -59,6 +59,7 @@ pub struct AccountStore {
 
 struct Inner {
     options: StoreOptions,
+    started: Timestamp,
     environment: Arc<dyn Environment>,
     replication: Arc<dyn Replication>,
     content: Arc<dyn Content>,
@@ -121,6 +122,7 @@ impl AccountStore {
             script_pool: share(2, COMPUTING_THREADS),
             content_pool,
             tokens: Tokens::new(parts.keys, parts.signer, Arc::new(move || clock.uptime())),
+            started: parts.environment.steady_now(),
             environment: parts.environment,
             replication: parts.replication,
             content: parts.content,
@@ -165,6 +167,15 @@ impl AccountStore {
 
     pub(crate) fn options(&self) -> &StoreOptions {
         &self.inner.options
+    }
+
+    /// Returns when this node started, if neither a peer nor a backup would show that its data has been put back from a copy.
+    pub(crate) fn unwitnessed_start(&self) -> Option<Timestamp> {
+        if !self.options().may_be_put_back || self.feature_level() < FeatureLevel::PACED_NUMBERS {
+            return None;
+        }
+        let has_peer = self.replication().known_topology().is_some_and(|known| known.nodes.len() > 1);
+        (!has_peer).then_some(self.inner.started)
     }
 
     pub(crate) fn budgets(&self) -> &Budgets {

@@ -34,6 +34,12 @@ pub struct Provisioner {
 }
 
 impl Provisioner {
+    /// Returns whether this node has an identity source besides the stored accounts.
+    #[must_use]
+    pub fn has_sources(&self) -> bool {
+        self.identities.is_external()
+    }
+
     /// Looks a user up in the identity sources. An address that several users share names none.
     ///
     /// # Errors

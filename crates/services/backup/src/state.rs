@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command, MessageCommand, Subject};
-use mailstore::domain::{Domain, DomainCommand};
+use mailstore::domain::{Domain, DomainCommand, Hosting};
 use mailstore::slots::SlotState;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, GroupId, Slot};
@@ -275,7 +275,10 @@ impl GroupState {
             (Subject::Header, _) => None,
             (Subject::Domain(_), _) => match entry.entry()?.command {
                 Command::Domain(
-                    DomainCommand::Create(..) | DomainCommand::Configure(_) | DomainCommand::Remove,
+                    DomainCommand::Create(..)
+                    | DomainCommand::Configure(_)
+                    | DomainCommand::Claim
+                    | DomainCommand::Remove,
                 ) => None,
                 _ => return Ok(()),
             },
@@ -337,6 +340,15 @@ impl GroupState {
                     Command::Domain(DomainCommand::Create(change, _))
                         if domains.get(subject).is_some_and(|known| !change.claims(known)) =>
                     {
+                        continue;
+                    }
+                    Command::Domain(DomainCommand::Claim) => {
+                        if let Some(known) = domains.get_mut(subject)
+                            && known.settings.hosting == Hosting::Unclaimed
+                        {
+                            known.settings.hosting = Hosting::On;
+                            known.configured = known.configured.max(Some(saved.time));
+                        }
                         continue;
                     }
                     Command::Domain(DomainCommand::Create(change, _) | DomainCommand::Configure(change)) => {

@@ -33,6 +33,8 @@ pub struct QuotaWarnings {
     pub subject: String,
     /// The body, with the same placeholder.
     pub text: String,
+    /// The feature level from which they are sent. Default warnings wait until no node has another default.
+    pub feature_level: u32,
 }
 
 impl QuotaWarnings {
@@ -85,6 +87,9 @@ impl QuotaWarner {
     }
 
     async fn warn_owner(&self, account: AccountId, warnings: &QuotaWarnings) -> Result<(), StoreError> {
+        if self.store.feature_level().0 < warnings.feature_level {
+            return Ok(());
+        }
         let levels = warnings.levels.clone();
         let due = self.store.read_account(account, move |rows| {
             let used = read::quota_warning(rows, &levels).map_err(StoreError::from)?;

@@ -40,6 +40,7 @@ impl NodeTenants for Node {
             is_complete,
             has_links,
             is_unconfirmed: self.backups.is_unconfirmed(),
+            lacks_identity_source: !self.authenticator.provisioner().has_sources(),
         })
     }
 

@@ -90,6 +90,8 @@ pub struct NodeOptions {
     pub undelete: UndeleteOptions,
     /// The policy of the entries that this node proposes.
     pub policy: EntryPolicy,
+    /// Whether no backup would show that the data has been put back from a copy. A node without a peer then assumes that at every start.
+    pub may_be_put_back: bool,
     /// The site's settings for sharing.
     pub sharing: SharingOptions,
     /// The budgets of each account.
@@ -123,6 +125,7 @@ impl NodeOptions {
             trash_allowance: self.quota.trash_allowance,
             undelete: self.undelete.clone(),
             policy: self.policy.clone(),
+            may_be_put_back: self.may_be_put_back,
             budgets: self.budgets,
             sharing: self.sharing.clone(),
             cold_tier: self.offload.as_ref().map(|offload| offload.tier.clone()),

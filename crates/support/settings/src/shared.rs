@@ -73,10 +73,15 @@ impl Settings {
             USER_LOOKUP_KEYS.contains(&option.key)
                 || SHARED_PREFIXES.iter().any(|prefix| option.key.starts_with(prefix))
         });
-        let values = options.map(|option| (option.key, option.value.clone()));
+        let values = options.map(|option| match option.key {
+            // Its default is sent as that of 0.6.0, which is in effect until the upgrade is finalized.
+            "quota.warnings" if !self.is_set(option.key) => (option.key, "[]".to_owned()),
+            key => (key, option.value.clone()),
+        });
         let enabled = [
             ("submission.smarthost", self.submission.smarthost.is_some()),
             ("rspamd.url", self.rspamd.url.is_some()),
+            ("quota.warnings = []", self.quota.warnings.is_empty()),
         ];
         values.chain(enabled.map(|(key, is_set)| (key, is_set.to_string()))).collect()
     }
@@ -102,6 +107,15 @@ mod tests {
         for prefix in USER_LOOKUP_KEYS.iter().chain(SHARED_PREFIXES) {
             assert!(shared.iter().any(|(key, _)| key.starts_with(prefix)), "{prefix}");
         }
+    }
+
+    #[test]
+    fn default_quota_warning_matches_the_previous_release_and_differs_from_none() {
+        let none = shared("[quota]\nwarnings = []");
+        let sent =
+            |all: &[(&'static str, String)]| all.iter().find(|(key, _)| *key == "quota.warnings").cloned();
+        assert_eq!(sent(&shared("")), sent(&none));
+        assert_ne!(shared(""), none);
     }
 
     #[test]

@@ -120,6 +120,7 @@ fn node_options(name: &str) -> NodeOptions {
             history: Some(Duration::from_hours(14 * 24)),
             ..Default::default()
         },
+        may_be_put_back: false,
         sharing: storage_node::SharingOptions::default(),
         budgets: storage_node::BudgetOptions {
             upload_factor: 4,

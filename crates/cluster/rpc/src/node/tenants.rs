@@ -48,7 +48,8 @@ calls! {
 messages! {
     // Peers of 0.6.0 read the flags that are always set.
     DomainLookup => DomainResponse {
-        is_complete => complete, has_links => links_complete, is_unconfirmed, domain => encoded_domain;
+        is_complete => complete, has_links => links_complete, is_unconfirmed, lacks_identity_source,
+        domain => encoded_domain;
         supported: true, keeps_borders: true, has_identities: true, has_lists: true,
     };
     SourceValues => SourceValuesResponse { has_user, address, quota_bytes, could_refill_address };

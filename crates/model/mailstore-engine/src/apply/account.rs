@@ -87,6 +87,9 @@ fn empty_counters(time: Timestamp) -> Counters {
         imapsieve_events: 0,
         outgoing_at_takeover: 0,
         removed_at: None,
+        modseq_pace: None,
+        uid_validity_pace: None,
+        mailbox_pace: None,
     }
 }
 

@@ -9,7 +9,8 @@ use crate::layout::key;
 use crate::rows::Rows;
 use mailstore::account_lists::NamedAccount;
 use mailstore::domain::{
-    Domain, DomainChange, DomainCommand, DomainError, DomainIndexChange, DomainIndexCheck,
+    Domain, DomainChange, DomainCommand, DomainError, DomainIndexChange, DomainIndexCheck, DomainSettings,
+    Hosting,
 };
 use mailstore::error::Rejection;
 use mailstore::ids::AccountId;
@@ -74,13 +75,35 @@ fn changed(
         (DomainCommand::ChangeIndex(change), known) => {
             let mut domain = known.unwrap_or_else(|| Domain::new(change.name.clone(), time));
             change_index(rows, &mut domain, change, time)?;
+            if domain.has_lapsed() && domain.has_accounts_or_teams() {
+                domain.settings.hosting = Hosting::On;
+            }
             Ok(Some(domain))
         }
+        (DomainCommand::Claim, known) => Ok(known.map(claim)),
+        (DomainCommand::Lapse, known) => Ok(known.map(lapse)),
         (DomainCommand::MarkPolicyApplied(version), known) => Ok(known.map(|domain| Domain {
             is_policy_pending: domain.is_policy_pending && *version < domain.policy_version,
             ..domain
         })),
     }
+}
+
+fn claim(mut domain: Domain) -> Domain {
+    if domain.settings.hosting == Hosting::Unclaimed {
+        domain.settings.hosting = Hosting::On;
+        if domain.settings == DomainSettings::default() {
+            domain.configured = None;
+        }
+    }
+    domain
+}
+
+fn lapse(mut domain: Domain) -> Domain {
+    if domain.may_lapse() {
+        domain.settings.hosting = Hosting::Unclaimed;
+    }
+    domain
 }
 
 fn configure(mut domain: Domain, change: &DomainChange, time: Timestamp) -> Result<Domain, Rejection> {

@@ -88,6 +88,7 @@ fn make_one(
 ) -> Result<MailboxId, Abort> {
     // The initial mailboxes are the administrator's choice and bypass the quota.
     let limit = if work.is_new() { None } else { work.limits().mailboxes };
+    work.skip_lost_mailboxes();
     let counters = &mut work.counters;
     if limit.is_some_and(|limit| u64::from(counters.mailboxes) >= limit) {
         return Err(Rejection::OverQuota.into());
@@ -95,7 +96,7 @@ fn make_one(
     if counters.mailboxes >= MAILBOXES_MAX {
         return Err(Rejection::TooManyMailboxes.into());
     }
-    // Both counters outlast any account: they overflow after four billion mailboxes.
+    // Both counters outlast any account: no skip takes their last sixteen million values.
     let id = MailboxId(counters.next_mailbox);
     let next = id.0.checked_add(1).ok_or(Rejection::TooManyMailboxes)?;
     let uid_validity = next_uid_validity(counters)?;
@@ -158,6 +159,7 @@ pub(super) fn delete(work: &mut Workspace<'_>, name: &MailboxName) -> Result<Rep
 /// Gives every mailbox a greater UIDVALIDITY.
 pub(super) fn renew_uid_validity(work: &mut Workspace<'_>) -> Result<(), Abort> {
     let modseq = work.next_modseq()?;
+    work.skip_lost_mailboxes();
     skip_lost_uid_validities(&mut work.counters);
     for id in stored_mailboxes(work)? {
         let uid_validity = next_uid_validity(&mut work.counters)?;

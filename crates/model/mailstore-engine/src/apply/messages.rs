@@ -233,6 +233,7 @@ impl Workspace<'_> {
 
     /// Allocates the next UIDs of a mailbox, at least one, skipping those reserved for imports.
     pub(super) fn allocate_uids(&mut self, id: MailboxId, count: usize) -> Result<(Uid, Uid), Abort> {
+        self.skip_lost_uids(id)?;
         let row = self.mailbox_mut(id)?;
         let next = row.mailbox.uid_next.ok_or(Rejection::UidsExhausted)?;
         let first = next.max(row.imports.end());

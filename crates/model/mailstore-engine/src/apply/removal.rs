@@ -39,7 +39,12 @@ pub(super) fn remove(work: &mut Workspace<'_>, command: &RemoveMail) -> Result<R
         return Err(Rejection::OverQuota.into());
     }
     let deleted = read::mailbox(work.stored(), &MailboxRef::Id(MailboxId::DELETED))?;
-    let first = deleted.map_or(Some(Uid::MIN), |deleted| deleted.uid_next);
+    let first = if deleted.is_some() {
+        work.skip_lost_uids(MailboxId::DELETED)?;
+        work.mailbox(MailboxId::DELETED)?.mailbox.uid_next
+    } else {
+        Some(Uid::MIN)
+    };
     let mut removal = continued(work, command)?;
     for (uid, state) in std::iter::successors(first, |uid| uid.next()).zip(&states) {
         removal.uids.insert(uid);

@@ -219,6 +219,7 @@ fn ensure_mailbox(work: &mut Workspace<'_>, modseq: ModSeq) -> Result<(), Abort>
     if work.stored().get(&key::deleted_messages())?.is_some() {
         return Ok(());
     }
+    work.skip_lost_mailboxes();
     let uid_validity = mailbox::next_uid_validity(&mut work.counters)?;
     // A placeholder: only names in the tree are resolved.
     let name = MailboxName::inbox();

@@ -7,6 +7,7 @@ use mailstore::message::{EmailId, ThreadId};
 
 use super::imapsieve_event::Trigger;
 use super::keywords::KeywordUsage;
+use super::pacing::{self, Pacing};
 use super::webhook::journal::Journal;
 use crate::layout::fixed::FixedBlock;
 use crate::layout::hot::HotBlock;
@@ -78,6 +79,8 @@ pub(super) struct Workspace<'a> {
     pub(super) joined_threads: BTreeMap<EmailId, ThreadId>,
     /// Whether the command erases the account's history.
     pub(super) erases_history: bool,
+    /// Whether counters skip the numbers that a lost run may have assigned.
+    pub(super) pacing: Pacing,
     purged: bool,
 }
 
@@ -181,6 +184,7 @@ impl<'a> Workspace<'a> {
             keyword_usage: BTreeMap::new(),
             journal: Journal::default(),
             erases_history: false,
+            pacing: Pacing::default(),
             purged: false,
         }
     }
@@ -236,6 +240,7 @@ impl<'a> Workspace<'a> {
         if self.counters.modseq >= ModSeq::MAX {
             return Err(Rejection::UidsExhausted);
         }
+        self.skip_lost_modseqs();
         self.counters.modseq.0 += 1;
         Ok(self.counters.modseq)
     }
@@ -435,6 +440,10 @@ impl<'a> Workspace<'a> {
     pub(super) fn finish(mut self) -> Changes {
         if self.purged {
             return self.changes;
+        }
+        if self.pacing != Pacing::Off {
+            let changed = self.mailboxes.values_mut().filter(|slot| slot.changed);
+            pacing::follow(&mut self.counters, self.profile.created, changed.map(|slot| &mut slot.value));
         }
         let rows = &mut self.changes.rows;
         rows.push((key::COUNTERS.to_vec(), Some(self.counters.encode())));

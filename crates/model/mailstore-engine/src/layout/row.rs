@@ -6,6 +6,7 @@ use prost::Message;
 use proto_convert::messages;
 
 use super::import::ImportReservations;
+use super::pace::Pace;
 use mailstore::account::{Account, AccountState, Credentials, QuotaLimits, QuotaUsage, Restoration};
 use mailstore::address::{Address, AddressRecord};
 use mailstore::backend::BackendAssignment;
@@ -55,14 +56,15 @@ messages! {
         overdraft: QuotaUsage { storage_bytes: overdraft_bytes, messages: overdraft_messages }, expunged_records,
         expunged_oldest, requests_oldest, requests_floor, requests_newest, transfers, transfer_newest, annotation_bytes,
         sharing_notices, sharers, grants, tracking_records, tracking_next_expiry, outgoing, outgoing_released,
-        quota_warned, has_imapsieve_script, imapsieve_events, outgoing_at_takeover, removed_at,
+        quota_warned, has_imapsieve_script, imapsieve_events, outgoing_at_takeover, removed_at, modseq_pace,
+        uid_validity_pace, mailbox_pace,
     }] => CountersRow {
         index, log_time, modseq, uid_validity, next_mailbox, mailboxes, subscriptions, special_uses, usage as Required,
         overdraft_bytes, overdraft_messages, expunged_records, expunged_oldest, requests_oldest, requests_floor,
         requests_newest, transfers, transfer_newest, annotation_bytes, sharing_notices, sharers, grants,
         tracking_records => memories, tracking_next_expiry => memory_next, outgoing, outgoing_released,
         quota_warned as Percent, has_imapsieve_script => has_occasion_script, imapsieve_events => occasions,
-        outgoing_at_takeover, removed_at,
+        outgoing_at_takeover, removed_at, modseq_pace, uid_validity_pace, mailbox_pace,
     };
     Profile [Self {
         id, address, state, credentials, credentials_version, limits, created, suspended, backend, restoration,
@@ -73,7 +75,7 @@ messages! {
         backend => home, restoration, domain_policy as NoneIfDefault, marks, unsettled_address, secured,
         secured_version, access_changed, recipients_per_hour,
     };
-    MailboxRow => MailboxRow { mailbox as Required, log_rows, log_ranges, imports as NoneIfDefault };
+    MailboxRow => MailboxRow { mailbox as Required, log_rows, log_ranges, imports as NoneIfDefault, uid_pace };
     NameRow => NameRow { mailbox, subscribed };
     AddressRow => AddressRow { record as Required, index, log_time };
     RequestRow => RequestRow { sequence, created, outcome as Required };
@@ -128,6 +130,10 @@ pub(crate) struct Counters {
     pub(crate) outgoing_at_takeover: u64,
     /// When the account was removed. Old rows lack the time.
     pub(crate) removed_at: Option<Timestamp>,
+    /// The bounds of `modseq`, `uid_validity` and `next_mailbox`. Only a server without a peer and a backup records them.
+    pub(crate) modseq_pace: Option<Pace>,
+    pub(crate) uid_validity_pace: Option<Pace>,
+    pub(crate) mailbox_pace: Option<Pace>,
 }
 
 impl Counters {
@@ -216,12 +222,13 @@ pub(crate) struct MailboxRow {
     pub(crate) log_rows: u32,
     pub(crate) log_ranges: u32,
     pub(crate) imports: ImportReservations,
+    pub(crate) uid_pace: Option<Pace>,
 }
 
 impl MailboxRow {
     /// Returns the row of a new mailbox.
     pub(crate) fn of(mailbox: Mailbox) -> Self {
-        Self { mailbox, log_rows: 0, log_ranges: 0, imports: ImportReservations::default() }
+        Self { mailbox, log_rows: 0, log_ranges: 0, imports: ImportReservations::default(), uid_pace: None }
     }
 
     pub(crate) fn encode(&self) -> Bytes {

@@ -49,6 +49,8 @@ oneofs! {
         MarkPolicyApplied(version) => MarkPolicyApplied(version),
         ChangeLinks(change) => ChangeLinks(change),
         RecordSurvey(survey) => RecordSurvey(survey as Boxed),
+        Claim => Claim,
+        Lapse => Lapse,
     };
     DomainIndexCheck => member_change::Check, "member check" {
         Limits => Limits,

@@ -241,6 +241,7 @@ fn of_domain(command: &DomainCommand) -> Properties {
         | DomainCommand::ChangeLinks(_)
         | DomainCommand::MarkPolicyApplied(_)
         | DomainCommand::RecordSurvey(_) => PLAIN,
+        DomainCommand::Claim | DomainCommand::Lapse => Properties { feature_level: 17, ..PLAIN },
     }
 }
 

@@ -19,6 +19,7 @@ async fn an_owner_is_warned_once_at_each_level() {
         levels: vec![50, 90],
         subject: "{percent}%".into(),
         text: "There is room for some.".into(),
+        feature_level: 0,
     });
     world.boot_all().await.expect("the node boots");
     world.add_account(DEMO, PASSWORD).await.expect("an account");

@@ -138,8 +138,8 @@ section! {
         /// Minimum upload budget, so that an account with a small quota can save large drafts all day.
         upload_bytes_min: ByteSize = "20GiB";
         /// Quota usage thresholds, in percent, at which the user gets a warning message, such as [80, 95]. The warning
-        /// is stored in INBOX even if the account is full. Must match on all storage nodes.
-        warnings: Vec<u32> = "";
+        /// is stored in INBOX even if the account is full. `[]` disables warnings. Must match on all storage nodes.
+        warnings: Vec<u32> = "90";
         /// Subject of the quota warning; `{percent}` expands to the usage.
         warning_subject: String = "Your mailbox is {percent}% full";
         /// Body of the quota warning; `{percent}` expands to the usage.

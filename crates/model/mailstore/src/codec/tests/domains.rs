@@ -87,7 +87,7 @@ pub fn domain_command() -> impl Strategy<Value = Command> {
                 DomainIndexChange { name, admitted, released, check }
             )),
             any::<u64>().prop_map(DomainCommand::MarkPolicyApplied),
-            Just(DomainCommand::Remove),
+            select(vec![DomainCommand::Remove, DomainCommand::Claim, DomainCommand::Lapse]),
             survey().prop_map(|survey| DomainCommand::RecordSurvey(Box::new(survey))),
             (address(), account_id(), time()).prop_map(|(alias, account, unchanged_since)| {
                 DomainCommand::ChangeLinks(LinkChange {
