@@ -25,6 +25,7 @@ mod moved_nodes;
 mod mta_sockets;
 pub mod original;
 mod progress;
+pub mod rescue;
 mod rspamd;
 pub mod server;
 pub mod static_topology;

@@ -13,6 +13,7 @@ mod gone_clients;
 mod missing_files;
 mod power;
 mod progress;
+mod salvage;
 mod slow_clients;
 mod slow_reads;
 mod snapshots;

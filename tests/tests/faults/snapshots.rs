@@ -1,5 +1,7 @@
 //! One bit of a snapshot flips while the tables are intact.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 use cluster_tests::damage::{change_boot_id, files, flip};
@@ -157,21 +159,49 @@ fn power_cut_deletes_no_tables_that_cannot_be_rebuilt() {
 }
 
 #[test]
-fn salvage_leaves_out_only_the_group_with_a_damaged_snapshot() {
-    let scratch = Scratch::new();
-    let mut server = with_snapshot(on("fjall").set("storage", "groups", "2"));
-    let addresses: Vec<_> = (0..20).map(|number| format!("user{number}@example.org")).collect();
-    for address in &addresses {
-        server.add_account(address, "a long password", &[]);
+fn damaged_tables_are_kept_while_a_snapshot_is_damaged() {
+    for (engine, name) in [("fjall", "current"), ("fjall", "marker"), ("sled", "db")] {
+        let mut server = with_snapshot(on(engine).set("storage", "kv_shards", "1"));
+        server.stop();
+        let tables = files(&server.data().join("tables"));
+        let file = tables.iter().find(|file| file.ends_with(name)).expect("such a file");
+        let intact = std::fs::read(file).expect("readable");
+        std::fs::write(file, "damaged").expect("written");
+        damage_pack(&server);
+        let refusal = server.try_restart().expect_err("a refused start");
+        assert!(refusal.contains("nothing was deleted"), "{refusal}");
+        assert_eq!(files(&server.data().join("tables")), tables);
+
+        std::fs::write(file, intact).expect("written");
+        server.restart();
+        assert_has_mail(&server);
     }
-    server.stop();
-    damage_pack(&server);
-    let out = scratch.join("out");
-    let ended = server.administer(&["salvage", "--to", &out.to_string_lossy()], "");
-    assert_eq!(ended.status.code(), Some(65), "{ended}");
-    assert_eq!(ended.errors.matches("use `facteur export`").count(), 1, "{ended}");
-    let written = addresses.iter().filter(|address| out.join(address).is_dir());
-    assert!((1..addresses.len()).contains(&written.count()), "{ended}");
-    server.restart();
-    assert_has_mail(&server);
+}
+
+/// The snapshot is intact in one round: an error that is no damage is no reason for a rebuild either.
+#[test]
+fn file_without_permission_stops_the_start_and_is_named() {
+    for (engine, name, is_damaged) in
+        [("fjall", "current", true), ("fjall", "0.jnl", false), ("sled", "db", false)]
+    {
+        let mut server = with_snapshot(on(engine).set("storage", "kv_shards", "1"));
+        server.stop();
+        let tables = files(&server.data().join("tables"));
+        let file = tables.iter().find(|file| file.ends_with(name)).expect("such a file");
+        std::fs::set_permissions(file, Permissions::from_mode(0o000)).expect("locked");
+        if is_damaged {
+            damage_pack(&server);
+        }
+        // Root may open any file, unless it gives up these capabilities.
+        let refused = Program::new("setpriv")
+            .arguments(["--bounding-set=-dac_override,-dac_read_search".as_ref(), binary::path().as_os_str()])
+            .arguments(["serve".as_ref(), "--config".as_ref(), server.config_path().as_os_str()])
+            .run();
+        assert!(refused.errors.contains(&format!("{}: Permission denied", file.display())), "{refused}");
+        assert_eq!(files(&server.data().join("tables")), tables);
+
+        std::fs::set_permissions(file, Permissions::from_mode(0o600)).expect("unlocked");
+        server.restart();
+        assert_has_mail(&server);
+    }
 }

@@ -1,15 +1,15 @@
 //! `facteur repair`: reports damage in the Raft log and repairs it.
 
+mod losses;
 mod missing;
-
-use std::fmt::Write;
 
 use admin_cli::{Answer, TerminalPrompt};
 use data_dir::{DataDir, disk_path};
 use host::exit::{Exit, Failure, OrExit};
 use host::output;
+use server::compose::rescue;
 use server::options;
-use wal::{LossCertainty, RepairPlan};
+use wal::RepairPlan;
 
 use crate::arguments::{RepairArguments, RepairPolicy, SettingsArguments};
 use crate::commands;
@@ -30,7 +30,8 @@ pub fn run(arguments: &SettingsArguments, repair: &RepairArguments) -> Result<()
         )?;
         return missing.settle(&data, &settings, repair);
     };
-    output::print(&described(&plan))?;
+    let losses = losses::assess(&plan, &data, &settings);
+    output::print(&losses.text)?;
     match repair.apply {
         None => Err(Failure::new(
             Exit::Data,
@@ -40,6 +41,9 @@ pub fn run(arguments: &SettingsArguments, repair: &RepairArguments) -> Result<()
             let (loss, answer) = confirmation(policy);
             let agreed = repair.consent.obtain(&mut TerminalPrompt, loss, answer);
             agreed.or_exit(Exit::Usage, "repair")?;
+            if matches!(policy, RepairPolicy::KeepPrefix) && !losses.only_in_tables.is_empty() {
+                rescue::record_ahead(data.path(), &losses.only_in_tables).or_exit(Exit::Io, "repair")?;
+            }
             plan.apply(policy.into()).or_exit(Exit::Io, "repair")?;
             output::print("the log was repaired\n")?;
             if settings.backup.destination.is_some() {
@@ -56,7 +60,7 @@ pub fn run(arguments: &SettingsArguments, repair: &RepairArguments) -> Result<()
 fn confirmation(policy: RepairPolicy) -> (&'static str, Answer<'static>) {
     match policy {
         RepairPolicy::KeepPrefix => (
-            "All entries after the damage will be discarded. Do this only if no other node has more \
+            "The log of these groups will be cut at the damage. Do this only if no other node has more \
              entries of these groups.",
             Answer::Given("keep-prefix"),
         ),
@@ -75,28 +79,4 @@ impl From<RepairPolicy> for wal::RepairPolicy {
             RepairPolicy::DropAffected => Self::DropAffected,
         }
     }
-}
-
-fn described(plan: &RepairPlan) -> String {
-    let mut text = String::new();
-    // Writing to a string cannot fail.
-    for damage in &plan.report().damages {
-        let _ = writeln!(text, "damage: {damage}");
-    }
-    for damage in &plan.report().groups {
-        let certainty = match damage.certainty {
-            LossCertainty::Certain => "lost entries",
-            LossCertainty::Possible => "may have lost entries",
-        };
-        let bound =
-            |index: Option<wal::LogIndex>| index.map_or_else(|| "none".to_owned(), |index| index.to_string());
-        let _ = writeln!(
-            text,
-            "{} {certainty}; last index before the damage: {}, highest after it: {}",
-            damage.group,
-            bound(damage.last_before),
-            bound(damage.highest_after)
-        );
-    }
-    text
 }

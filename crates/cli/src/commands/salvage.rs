@@ -17,6 +17,7 @@ use mailstore::ports::NodeAdmin;
 use mailstore::{GroupId, StoreError};
 use replicas::Placement;
 use server::Build;
+use server::compose::rescue::{self, Findings, GroupLoss, TablesCopy};
 use server::compose::{ProcessContext, last_node};
 use settings::{ByteSize, Settings};
 use storage_node::Node;
@@ -28,6 +29,8 @@ use summary::Summary;
 /// Directory for the tables that are rebuilt from the log. No account's directory starts with a dot.
 const SCRATCH: &str = ".salvage";
 const TABLES: &str = "view";
+/// Directory in there for a copy of the node's own tables.
+const TABLES_COPY: &str = "copy";
 
 /// Followed by the node's name, the directory for groups that have lost entries. Their later messages may have other UIDs
 /// than on other nodes, and a salvage into the same Maildirs would mistake them for different ones.
@@ -42,21 +45,23 @@ pub fn run(arguments: &SettingsArguments, salvage: &SalvageArguments, build: &Bu
     let settings = without_snapshots_or_reserve(last_node::alone(configured.clone()));
     let data = DataDir::existing(&settings)?;
     let mut missing = completeness::missing_parts(data.path());
-    // A salvage builds tables of its own.
+    // A salvage can build tables of its own.
     missing.retain(|part| *part != completeness::MissingPart::Mount("tables"));
     for part in &missing {
         host::output::print(&format!("{part}\n"))?;
     }
-    let placement = last_node::placement(&data, &configured)?;
     let runtime = server::runtime(&settings)?;
     check_destination(&salvage.to)?;
     let (scratch, lock) = create_scratch(salvage).or_exit(Exit::CannotCreate, salvage.to.display())?;
-    let summary =
-        ProcessContext::of(settings, data.read_only_view(scratch.join(TABLES)), build).and_then(|context| {
-            let summary = runtime.block_on(Box::pin(write_all(&context, placement, salvage)));
-            drop(runtime);
-            summary
-        });
+    let view = data.read_only_view(scratch.join(TABLES));
+    let tables = TablesCopy::new(&settings, &data, scratch.join(TABLES_COPY));
+    let mut findings = Findings::default();
+    let summary = rescue::placement(&data, &view, &configured, &mut findings).and_then(|placement| {
+        let context = ProcessContext::of(settings, view, build)?;
+        let summary = runtime.block_on(Box::pin(write_all(&context, placement, tables, findings, salvage)));
+        drop(runtime);
+        summary
+    });
     drop(lock);
     let removed = fs::remove_dir_all(&scratch).or_exit(Exit::Io, scratch.display());
     summary?.finish()?;
@@ -130,17 +135,20 @@ fn create_scratch(salvage: &SalvageArguments) -> io::Result<(PathBuf, fs::File)>
 async fn write_all(
     context: &ProcessContext,
     placement: Placement,
+    tables: TablesCopy,
+    mut findings: Findings,
     salvage: &SalvageArguments,
 ) -> Result<Summary, Failure> {
-    let witnessed = Default::default();
     let this = placement.this;
-    let (storage, losses, _) =
-        last_node::start(context, placement, consensus::GapPolicy::Skip, &witnessed).await?;
+    let started = rescue::start(context, placement, tables, &mut findings).await;
+    for damage in &findings.damage {
+        host::output::print_error(&format!("damage: {damage}"));
+    }
+    let storage = started?;
     let mut summary = Summary::new(salvage.output, salvage.dry_run);
-    for (group, error) in &losses.unreadable {
-        // The topology's group has no mail.
-        if *group != replicas::TOPOLOGY {
-            let cause = format!("{error}; {}", last_node::SALVAGE_REMEDY);
+    let incomplete = salvage.to.join(format!("{INCOMPLETE}{}", context.name.as_str()));
+    for (group, loss) in &findings.groups {
+        if let Some(cause) = describe(loss, &incomplete) {
             summary.add_failed_group(*group, &io::Error::other(cause));
         }
     }
@@ -149,25 +157,39 @@ async fn write_all(
         let is_standby = context.known.get().is_some_and(|known| {
             known.groups.get(&group).is_some_and(|group| group.standby_on(this).is_some())
         });
-        let mut to = salvage.to.clone();
-        if let Some(gap) = losses.gaps.get(&group) {
-            to.push(format!("{INCOMPLETE}{}", context.name.as_str()));
-            let cause = format!(
-                "{gap}; the rest goes to {}, which a salvage of another node does not complete. If the machine has \
-                 not lost power since the node last ran, start the node once to recover them",
-                to.display()
-            );
-            summary.add_failed_group(group, &io::Error::other(cause));
-        }
+        let gap = findings.groups.get(&group).and_then(|loss| loss.gaps.first());
+        let to = if gap.is_some() { &incomplete } else { &salvage.to };
         if let Err(error) =
-            write_group(&storage.node, group, is_standby, &to, losses.gaps.get(&group), salvage, &mut summary)
-                .await
+            write_group(&storage.node, group, is_standby, to, gap, salvage, &mut summary).await
         {
             summary.add_failed_group(group, &error);
         }
     }
     storage.close().await;
     Ok(summary)
+}
+
+/// Says what cannot be read of a group, if anything.
+fn describe(loss: &GroupLoss, incomplete: &Path) -> Option<String> {
+    if let Some(failure) = &loss.failure {
+        return Some(format!("{failure}; {}", last_node::SALVAGE_REMEDY));
+    }
+    let mut causes: Vec<_> = loss.gaps.iter().map(ToString::to_string).collect();
+    if !causes.is_empty() {
+        causes.push(format!(
+            "the rest goes to {}, which a salvage of another node does not complete",
+            incomplete.display()
+        ));
+    }
+    causes.extend(
+        loss.accounts
+            .iter()
+            .map(|id| format!("account {id} is in a damaged part of the snapshot, and is left out")),
+    );
+    if loss.may_lack_end {
+        causes.push("its last changes may have been in the damaged part of the log".to_owned());
+    }
+    if causes.is_empty() { None } else { Some(causes.join("; ")) }
 }
 
 async fn write_group(

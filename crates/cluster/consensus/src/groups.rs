@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use disk::{Disk, Reserves};
 use futures::future::join_all;
-use kv::{Engine, ShardId, ShardState};
+use kv::{Engine, ShardId, ShardState, TableId};
 use mailstore::GroupId;
 use parking_lot::RwLock;
 use tokio::sync::{Mutex, OwnedMutexGuard, RwLockReadGuard, mpsc};
@@ -159,7 +159,7 @@ impl<M: Machine> Groups<M> {
         match failure.recovery_action() {
             RecoveryAction::RebuildTables(_) => {
                 tracing::warn!(group = group.0, error = %failure.error, "rebuilding corrupt tables at startup");
-                self.parts.reset_tables(replica).await?;
+                self.parts.discard_tables(replica).await?;
                 self.start_locked(group, replica, machine).await
             }
             RecoveryAction::RebuildShard(_) | RecoveryAction::Quarantine | RecoveryAction::StopProcess => {
@@ -180,7 +180,7 @@ impl<M: Machine> Groups<M> {
         policy: GapPolicy,
     ) -> Result<Option<LogGap>> {
         match self.parts.recover(group, replica, Arc::clone(&machine) as _, policy).await {
-            Err(Error::DamagedTables { .. }) => self.parts.reset_tables(replica).await?,
+            Err(Error::DamagedTables { .. }) => self.parts.discard_tables(replica).await?,
             recovered => return recovered,
         }
         self.parts.recover(group, replica, machine, policy).await
@@ -358,8 +358,14 @@ impl<M: Machine> Groups<M> {
     /// snapshot and log. Does nothing if the shard is not lost, because several replicas may report the same loss.
     ///
     /// # Errors
-    /// The first error, after every replica has been tried.
+    /// The first error, after every replica has been tried. The shard's files are kept if any replica on it, running or not, could
+    /// not rebuild its tables.
     pub async fn rebuild_shard(&self, shard: ShardId) -> Result<()> {
+        self.rebuild_shard_without(shard, &BTreeSet::new()).await
+    }
+
+    /// As [`rebuild_shard`](Self::rebuild_shard), but the `departed` replicas need no tables. They may be erased in part.
+    pub async fn rebuild_shard_without(&self, shard: ShardId, departed: &BTreeSet<ReplicaId>) -> Result<()> {
         let _lock = self.locks.lock_shard(shard).await;
         if !self.is_lost(shard)? {
             return Ok(());
@@ -369,6 +375,12 @@ impl<M: Machine> Groups<M> {
             self.stop_failed(group).await;
         }
         let engine = Arc::clone(&self.parts.engine);
+        for logged in self.parts.log.groups() {
+            let replica = ReplicaId(logged.0);
+            if TableId::new(replica.0).shard(engine.shard_count()) == shard && !departed.contains(&replica) {
+                self.parts.verify_rebuild(replica).await?;
+            }
+        }
         self.parts.blocking.run(move || engine.wipe_shard(shard)).await??;
         let mut outcome = Ok(());
         for group in affected {
@@ -391,7 +403,7 @@ impl<M: Machine> Groups<M> {
     pub async fn rebuild(&self, group: GroupId) -> Result<()> {
         let (failed, _lock) = self.lock_replica(group).await?;
         self.stop_failed(&failed).await;
-        self.parts.reset_tables(failed.replica()).await?;
+        self.parts.discard_tables(failed.replica()).await?;
         self.start_locked(group, failed.replica(), failed.share_machine()).await.map(|_| ())
     }
 

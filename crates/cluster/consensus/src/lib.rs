@@ -29,6 +29,7 @@ mod network;
 mod options;
 mod peers;
 mod quiescence;
+pub mod rescue;
 mod runtime;
 mod snapshot;
 mod state_machine;

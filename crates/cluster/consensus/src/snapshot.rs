@@ -28,7 +28,7 @@ pub(crate) use build::SnapshotBuild;
 pub use error::SnapshotError;
 pub(crate) use handle::SnapshotHandle;
 pub(crate) use incoming::IncomingSnapshot;
-pub(crate) use load::load;
+pub(crate) use load::{load, load_readable};
 pub(crate) use outgoing::OutgoingSnapshot;
 pub(crate) use store::{SnapshotStore, StoredSnapshot};
 pub use verify::{CheckStep, ReplicaSnapshot, SnapshotCheck, verify_snapshot};

@@ -35,6 +35,7 @@ pub use replicas::{
     PeerLinks, Peers, Placement, PlacementEpoch, RaftService, Readiness, ReplicaPlacement, Replicas,
     ReplicasContext, Reporter, StartError, StoredContentHandler, TOPOLOGY, check_membership,
     is_announcement_of, overrule_rollback, persisted_placement, persisted_topology, recorded_contradiction,
+    remove_damaged_files,
 };
 pub use replication::{AccountPredicate, Leadership, Replication, RowQuery};
 pub use rounds::GroupFailures;

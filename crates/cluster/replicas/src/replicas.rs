@@ -404,6 +404,19 @@ pub fn persisted_placement(disk: &dyn Disk) -> Result<Option<Placement>, StartEr
     Ok(PersistedPlacement::read(disk)?.map(|persisted| persisted.placement))
 }
 
+/// Removes the node's small files that are corrupt from a disposable view of its disk, and returns their errors. Blocks.
+pub fn remove_damaged_files(view: &dyn Disk) -> Result<Vec<StartError>, StartError> {
+    let mut removed = Vec::new();
+    while let Err(error) = Persisted::read(view) {
+        let StartError::Damaged { file, .. } = &error else {
+            return Err(error);
+        };
+        view.remove(&disk::DiskPath::new(file)?)?;
+        removed.push(error);
+    }
+    Ok(removed)
+}
+
 /// Returns the persisted placement, or else the given one.
 fn initial_placement(
     persisted: Option<PersistedPlacement>,

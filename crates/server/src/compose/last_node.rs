@@ -37,7 +37,15 @@ pub fn alone(mut settings: Settings) -> Settings {
 ///
 /// Fails if no storage node has run there.
 pub fn placement(data: &DataDir, configured: &Settings) -> Result<Placement, Failure> {
-    let mut kept = replicas::persisted_placement(&*data.disk()).or_exit(Exit::Software, "cannot start")?;
+    let kept = replicas::persisted_placement(&*data.disk()).or_exit(Exit::Software, "cannot start")?;
+    or_initial_placement(kept, data, configured)
+}
+
+pub(super) fn or_initial_placement(
+    mut kept: Option<Placement>,
+    data: &DataDir,
+    configured: &Settings,
+) -> Result<Placement, Failure> {
     if kept.is_none() && disk_identity::has_bootstrapped(data) {
         // With another number of groups, no account would be found.
         disk_identity::keep_group_count(configured, data)?;
@@ -59,9 +67,20 @@ pub fn start<'a>(
     witnessed: &'a Witnessed,
 ) -> LocalBoxFuture<'a, Result<(Storage, ForcedLosses, Takeover), Failure>> {
     Box::pin(async move {
-        let is_copy = policy == GapPolicy::Skip;
         let clients = Clients::new(&context.settings, None)?;
-        let storage = Storage::open_with(context, &clients, placement, is_copy).await?;
+        let storage = Storage::open_with(context, &clients, placement, policy == GapPolicy::Skip).await?;
+        start_opened(storage, policy, witnessed).await
+    })
+}
+
+/// As [`start`], for a storage that is open.
+pub(super) fn start_opened(
+    storage: Storage,
+    policy: GapPolicy,
+    witnessed: &Witnessed,
+) -> LocalBoxFuture<'_, Result<(Storage, ForcedLosses, Takeover), Failure>> {
+    Box::pin(async move {
+        let is_copy = policy == GapPolicy::Skip;
         let own = storage.replicas.highest_number();
         if witnessed.takeover.0 > own && !witnessed.is_overruled {
             storage.close().await;

@@ -26,7 +26,7 @@ use std::sync::Arc;
 
 use crate::KvError;
 use crate::engine::{Engine, ShardCount, ShardId, ShardReport, Table, TableId};
-use crate::shard::{self, Shard, attempt};
+use crate::shard::{self, DiscardCheck, Shard, attempt};
 use store::Store;
 use table::FjallTable;
 
@@ -52,14 +52,23 @@ impl FjallEngine {
     /// Opens the database. It starts empty if it is damaged, and [`Engine::report`] gives the reason.
     ///
     /// # Errors
-    /// Fails with [`KvError::Open`] if even an empty database cannot be opened, for example on a full disk.
+    /// Fails with [`KvError::Open`] if even an empty database cannot be opened, or if an error is no damage, such as a full
+    /// disk or a missing permission.
     pub fn open(options: &FjallOptions) -> Result<Self, KvError> {
-        shard::remove_other_shards(&options.directory, SHARD)
+        Self::open_checked(options, &|_, _| true)
+    }
+
+    /// As [`open`](Self::open), but deletes files only if `may_discard` agrees.
+    ///
+    /// # Errors
+    /// Also fails if it does not.
+    pub fn open_checked(options: &FjallOptions, may_discard: &DiscardCheck<'_>) -> Result<Self, KvError> {
+        shard::remove_other_shards(&options.directory, SHARD, may_discard)
             .map_err(|error| KvError::Open { shard: SHARD, detail: error.to_string() })?;
         let owned = options.clone();
         let create = move |directory: &Path, generation| recovery::create(directory, generation, &owned);
         let reopen = |directory: &Path| recovery::reopen(directory, options);
-        let shard = Shard::open(SHARD, &options.directory, reopen, Box::new(create))?;
+        let shard = Shard::open(SHARD, &options.directory, reopen, Box::new(create), may_discard)?;
         Ok(Self { shard: Arc::new(shard) })
     }
 

@@ -25,6 +25,7 @@ mod guard;
 mod layers;
 mod layout;
 mod memory;
+mod obstacle;
 pub mod progress;
 mod range;
 mod row_cache;
@@ -41,6 +42,7 @@ pub use layers::Layers;
 pub use layout::Layout;
 pub use memory::MemoryEngine;
 pub use range::{Direction, KeyRange, Row, Rows};
+pub use shard::DiscardCheck;
 pub use sled::{BootId, SledEngine, SledOptions};
 
 /// Maximum length of a key, in bytes.

@@ -19,6 +19,7 @@ use parking_lot::RwLock;
 
 use crate::engine::{RebuildReason, ShardId, ShardReport, ShardState};
 use crate::guard::guarded;
+use crate::obstacle::require_access;
 use crate::{KvError, LossCause};
 
 pub(crate) const DIRECTORY_PREFIX: &str = "shelf-";
@@ -31,6 +32,9 @@ pub(crate) const FJALL_MAGIC: &str = "facteur-fjall-1";
 
 /// How much must be writable for a disk not to count as full.
 const PROBE_BYTES: usize = 1024 * 1024;
+
+/// Asked before an engine deletes the files of a shard that it does not trust. `false` keeps them, and fails the opening.
+pub type DiscardCheck<'a> = dyn Fn(ShardId, &RebuildReason) -> bool + Sync + 'a;
 
 /// An engine's open database.
 pub(crate) trait Database: Send + Sync + 'static {
@@ -65,20 +69,32 @@ pub(crate) struct Instance<D> {
 pub(crate) type Reopened<D> = Result<Instance<D>, RebuildReason>;
 
 impl<D: Database> Shard<D> {
-    /// Opens a shard below `root`, empty unless `reopen` trusts the files in its directory.
+    /// Opens a shard below `root`, empty unless `reopen` trusts the files in its directory. `reopen` fails for an error that is no
+    /// damage.
     pub(crate) fn open(
         id: ShardId,
         root: &Path,
         reopen: impl FnOnce(&Path) -> io::Result<Reopened<D>>,
         create: Create<D>,
+        may_discard: &DiscardCheck<'_>,
     ) -> Result<Self, KvError> {
         let directory = shard_directory(root, id);
         let failed = |error: io::Error| KvError::Open { shard: id, detail: error.to_string() };
         fs::create_dir_all(&directory).map_err(failed)?;
         let mut shard = Self { id, directory, create, slot: RwLock::new(Slot::Closed) };
-        *shard.slot.get_mut() = match reopen(&shard.directory).map_err(failed)? {
+        let reopened = reopen(&shard.directory);
+        if !matches!(reopened, Ok(Ok(_))) {
+            require_access(&shard.directory).map_err(failed)?;
+        }
+        *shard.slot.get_mut() = match reopened.map_err(failed)? {
             Ok(instance) => Slot::Open { instance: Arc::new(instance), state: ShardState::Trusted },
-            Err(reason) => shard.open_empty(newest_generation(&shard.directory).map_err(failed)?, reason)?,
+            Err(reason) => {
+                let newest = newest_generation(&shard.directory).map_err(failed)?;
+                if newest > 0 && !may_discard(id, &reason) {
+                    return Err(failed(io::Error::other(reason.to_string())));
+                }
+                shard.open_empty(newest, reason)?
+            }
         };
         Ok(shard)
     }
@@ -130,8 +146,8 @@ impl<D: Database> Shard<D> {
         Ok(ShardReport { shard: self.id, state, bytes_on_disk: bytes_below(&self.directory) })
     }
 
-    /// Advances the shard to a new, empty generation of files. On a full disk it fails and keeps the old ones: a rebuild
-    /// would fail too, and the next start may be able to use them.
+    /// Advances the shard to a new, empty generation of files. On a full disk, or without access to the old ones, it fails
+    /// and keeps them: the next start may be able to use them.
     pub(crate) fn wipe(&self) -> Result<(), KvError> {
         let mut slot = self.slot.write();
         let generation = match &*slot {
@@ -140,6 +156,7 @@ impl<D: Database> Shard<D> {
             Slot::Closed => return Err(KvError::Closed),
         };
         require_space(&self.directory)
+            .and_then(|()| require_access(&self.directory))
             .map_err(|error| KvError::Open { shard: self.id, detail: error.to_string() })?;
         let fresh = self.open_empty(generation, RebuildReason::Wiped)?;
         drop_in_background(std::mem::replace(&mut *slot, fresh));
@@ -243,11 +260,18 @@ pub(crate) fn write_marker(directory: &Path, text: &str) -> io::Result<()> {
 }
 
 /// Durably removes all shards below `root` except one.
-pub(crate) fn remove_other_shards(root: &Path, kept: ShardId) -> io::Result<()> {
-    let kept = shard_directory(root, kept);
+pub(crate) fn remove_other_shards(
+    root: &Path,
+    id: ShardId,
+    may_discard: &DiscardCheck<'_>,
+) -> io::Result<()> {
+    let kept = shard_directory(root, id);
     fs::create_dir_all(&kept)?;
     for (_, path) in numbered_entries(root, DIRECTORY_PREFIX)? {
         if path != kept {
+            if !may_discard(id, &RebuildReason::EngineChanged) {
+                return Err(io::Error::other(RebuildReason::EngineChanged.to_string()));
+            }
             fs::remove_dir_all(path)?;
         }
     }

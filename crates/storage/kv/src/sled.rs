@@ -12,7 +12,6 @@ mod shard;
 mod table;
 
 use std::collections::HashMap;
-use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread;
@@ -20,8 +19,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::KvError;
 use crate::engine::{Engine, ShardCount, ShardId, ShardReport, Table, TableId};
+use crate::{DiscardCheck, KvError};
 use shard::SledShard;
 use table::{SledTable, TableShared};
 
@@ -70,10 +69,19 @@ impl SledEngine {
     /// reason.
     ///
     /// # Errors
-    /// Fails with [`KvError::Open`] if even an empty shard cannot be opened, for example on a full disk.
+    /// Fails with [`KvError::Open`] if even an empty shard cannot be opened, or if an error is no damage, such as a full
+    /// disk or a missing permission.
     pub fn open(options: SledOptions) -> Result<Self, KvError> {
+        Self::open_checked(options, &|_, _| true)
+    }
+
+    /// As [`open`](Self::open), but deletes the files of a shard only if `may_discard` agrees.
+    ///
+    /// # Errors
+    /// Also fails if it does not.
+    pub fn open_checked(options: SledOptions, may_discard: &DiscardCheck<'_>) -> Result<Self, KvError> {
         let options = Arc::new(options);
-        let open = |id| Ok((id, Arc::new(shard::open(id, &options)?)));
+        let open = |id| Ok((id, Arc::new(shard::open(id, &options, may_discard)?)));
         // Open concurrently: after a crash sled has much to read in each shard.
         let shards = thread::scope(|scope| {
             let open = &open;
@@ -86,19 +94,6 @@ impl SledEngine {
             opened.collect::<Result<_, KvError>>()
         })?;
         Ok(Self { options, shards, tables: Mutex::default() })
-    }
-
-    /// Returns whether [`open`](Self::open) would discard a shard because it was in use when an earlier boot ended. Changes nothing.
-    ///
-    /// # Errors
-    /// Fails if a marker exists, but cannot be read.
-    pub fn was_interrupted(options: &SledOptions) -> io::Result<bool> {
-        for id in options.shards.shards() {
-            if shard::was_interrupted(id, options)? {
-                return Ok(true);
-            }
-        }
-        Ok(false)
     }
 
     fn shard(&self, id: ShardId) -> Result<&Arc<SledShard>, KvError> {

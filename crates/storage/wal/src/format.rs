@@ -41,7 +41,7 @@ mod batch;
 mod frame;
 mod reader;
 
-pub(crate) use batch::{ALIGNMENT_BYTES, BatchBuilder, next_header};
+pub(crate) use batch::{ALIGNMENT_BYTES, BatchBuilder, frames_without_header, next_header};
 pub use batch::{BatchHeader, BatchScan, scan_batch};
 pub(crate) use frame::{CheckpointState, FRAME_BYTES_MIN};
 pub use frame::{DecodeError, Frame, FrameKind, decode_frame};

@@ -9,7 +9,9 @@ use disk::{Disk, DiskFile, DiskPath};
 use parking_lot::RwLock;
 
 use crate::damage::{Damage, DamageReason, DamageReport};
-use crate::format::{BatchScan, FRAME_BYTES_MIN, next_header, scan_batch};
+use crate::format::{
+    BatchHeader, BatchScan, FRAME_BYTES_MIN, frames_without_header, next_header, scan_batch,
+};
 use crate::index::{Index, SegmentUse};
 use crate::log::{SegmentStore, Wal};
 use crate::segment::{
@@ -159,6 +161,7 @@ impl RecoveryScan {
         self.replay.index.segments.insert(candidate.id, used);
         let Some(header) = candidate.header() else {
             self.damage(candidate.id, 0, SEGMENT_HEADER_BYTES, DamageReason::SegmentHeader);
+            self.replay.count_lost_records(0);
             return;
         };
         let found = header.first_batch;
@@ -197,11 +200,30 @@ impl RecoveryScan {
                 break;
             };
             self.damage(segment, at, next.offset - at, DamageReason::BeforeValidData);
-            self.salvage(segment, bytes, at);
+            self.salvage_before(next, bytes, at);
             self.replay.expected = None;
             at = next.offset;
         }
         end
+    }
+
+    /// Replays what is valid between `at` and the next batch. If that was a single batch, it is known how many records are lost.
+    fn salvage_before(&mut self, next: BatchHeader, bytes: &[u8], at: u64) {
+        let segment = next.segment;
+        let only = self.replay.expected.filter(|number| number.0.checked_add(1) == Some(next.number.0));
+        match (scan_batch(bytes, segment, at), only) {
+            (BatchScan::Broken(header, frames), Some(number)) if header.number == number => {
+                self.replay.count_lost_records(u64::from(header.frames).saturating_sub(frames.len() as u64));
+                self.replay.batch(segment, number, &frames);
+            }
+            (BatchScan::Absent, Some(number)) => {
+                if let Some(frames) = frames_without_header(bytes, at, next.offset) {
+                    self.replay.count_lost_records(0);
+                    self.replay.batch(segment, number, &frames);
+                }
+            }
+            _ => self.salvage(segment, bytes, at),
+        }
     }
 
     /// Replays the individually valid records of a corrupt batch.

@@ -1,14 +1,15 @@
 //! Salvages a corrupt log.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use disk::{Disk, DiskPath};
 
 use crate::damage::{DamageReport, GroupDamage, LossCertainty};
-use crate::log::Wal;
+use crate::log::{Wal, read_entry};
 use crate::recovery::RecoveryScan;
 use crate::segment::{base_path, segment_path};
-use crate::{GroupId, LogIndex, Result, WalOptions};
+use crate::{Entry, GroupId, LogIndex, Result, WalOptions};
 
 /// What to do with the groups affected by corruption.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,6 +56,34 @@ impl RepairPlan {
             (Some(damage), RepairPolicy::KeepPrefix) => Some((*group, damage.last_before)),
         });
         kept.collect()
+    }
+
+    /// Returns whether a group may have lost records after the last one that can be read.
+    #[must_use]
+    pub fn may_lack_end(&self, group: GroupId) -> bool {
+        self.scan.replay.may_lack_end(group)
+    }
+
+    /// Returns the readable entries that follow a group's intact prefix, ascending and with gaps. A repair discards them.
+    #[must_use]
+    pub fn entries_after_prefix(&self, group: GroupId) -> Vec<Entry> {
+        let Some(damage) = self.damage_of(group) else {
+            return Vec::new();
+        };
+        let replay = &self.scan.replay;
+        let mut locations = BTreeMap::new();
+        if let Some(state) = replay.index.groups.get(&group) {
+            locations.extend(state.locations());
+        }
+        locations.extend(replay.after_gap.get(&group).cloned().unwrap_or_default());
+        locations
+            .into_iter()
+            .filter(|(index, _)| Some(*index) > damage.last_before)
+            .filter_map(|(index, location)| {
+                let segment = replay.index.segments.get(&location.segment)?;
+                read_entry(&*segment.file, group, index, location).ok()
+            })
+            .collect()
     }
 
     fn damage_of(&self, group: GroupId) -> Option<&GroupDamage> {

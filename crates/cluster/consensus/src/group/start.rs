@@ -27,7 +27,7 @@ use crate::options::GroupOptions;
 use crate::peers::Activity;
 use crate::quiescence::Quiescence;
 use crate::runtime::uptime;
-use crate::snapshot::SnapshotStore;
+use crate::snapshot::{SnapshotStore, verify_snapshot};
 use crate::state_machine::{Applier, ErasedMachine, StateMachine};
 use crate::tables::GroupTables;
 use crate::task_guard::{TaskGuard, TaskGuards};
@@ -201,8 +201,29 @@ impl SharedContext {
         })
     }
 
-    /// Discards the rows of a stopped replica.
-    pub(crate) async fn reset_tables(&self, replica: ReplicaId) -> Result<()> {
+    /// Fails unless the snapshot and the log of a stopped replica can replace its rows.
+    pub(crate) async fn verify_rebuild(&self, replica: ReplicaId) -> Result<()> {
+        let disk = Arc::clone(&self.disk);
+        let log = Arc::clone(&self.log);
+        let formats = self.formats.clone();
+        let verified = self.blocking.run(move || verify_snapshot(disk, &log, formats, replica)).await?;
+        if let Err(error) = &verified {
+            tracing::error!(
+                %replica,
+                error = error as &dyn std::error::Error,
+                "keeping tables that have failed, because the snapshot and the log cannot replace them"
+            );
+        }
+        verified
+    }
+
+    /// Discards the rows of a stopped replica, if it can rebuild them.
+    pub(crate) async fn discard_tables(&self, replica: ReplicaId) -> Result<()> {
+        self.verify_rebuild(replica).await?;
+        self.reset_tables(replica).await
+    }
+
+    async fn reset_tables(&self, replica: ReplicaId) -> Result<()> {
         let engine = Arc::clone(&self.engine);
         let reset = move || GroupTables::new(engine.table(TableId::new(replica.0))).reset();
         Ok(self.blocking.run(reset).await??)

@@ -3,7 +3,7 @@
 use kv::Batch;
 
 use super::SnapshotError;
-use super::manifest::Section;
+use super::manifest::{Head, Section};
 use super::pack;
 use super::store::{SnapshotStore, StoredSnapshot};
 use crate::machine::Subject;
@@ -17,8 +17,39 @@ pub(crate) fn load(
     stored: &StoredSnapshot,
     tables: &GroupTables,
 ) -> Result<(), SnapshotError> {
+    if tables.applied()?.last.is_some() {
+        // Older rows are better than none.
+        stored.manifest.scan(|_, section| verify_section(store, section))?;
+    }
     tables.reset()?;
     let head = stored.manifest.scan(|subject, section| load_section(store, subject, section, tables))?;
+    load_head(&head, tables)
+}
+
+/// As [`load`], but leaves out the subjects that cannot be read, and returns them.
+pub(crate) fn load_readable(
+    store: &SnapshotStore,
+    stored: &StoredSnapshot,
+    tables: &GroupTables,
+) -> Result<Vec<Subject>, SnapshotError> {
+    tables.reset()?;
+    let mut unreadable = Vec::new();
+    let head = stored.manifest.scan(|subject, section| {
+        if verify_section(store, section).is_err() {
+            unreadable.push(subject.clone());
+            return Ok(());
+        }
+        load_section(store, subject, section, tables)
+    })?;
+    load_head(&head, tables)?;
+    Ok(unreadable)
+}
+
+fn verify_section(store: &SnapshotStore, section: &Section) -> Result<(), SnapshotError> {
+    section.parts.iter().try_for_each(|part| store.read_part(part).map(drop))
+}
+
+fn load_head(head: &Head, tables: &GroupTables) -> Result<(), SnapshotError> {
     let mut batch = Batch::new();
     let header = Subject::header();
     for (key, value) in &head.header.rows {

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use disk::Disk;
-use wal::Log;
+use disk::{Disk, OverlayDisk};
+use wal::{Log, LogIndex};
 
 use super::{OutgoingSnapshot, SnapshotError, SnapshotHandle, SnapshotStore};
 use crate::group::snapshot_directory;
@@ -11,6 +11,9 @@ use crate::{Error, Formats, LogGap, ReplicaId};
 
 /// A read counts as at least one page, so that a step over many small subjects is as short as any other.
 const READ_BYTES_MIN: u64 = 4096;
+
+/// How much of the log is verified at a time.
+const LOG_READ_BYTES: usize = 1024 * 1024;
 
 /// The snapshot of a running replica, whichever is the current one.
 #[derive(Clone)]
@@ -89,15 +92,18 @@ impl SnapshotCheck {
     }
 }
 
-/// Checks that a stopped replica could rebuild its tables: its snapshot is intact, and its log continues that. Blocks.
+/// Checks that a stopped replica could rebuild its tables: its snapshot is intact, and its log continues that and is intact too.
+/// Nothing may discard tables without this check. Changes nothing, and blocks.
 pub fn verify_snapshot(
     disk: Arc<dyn Disk>,
     log: &Log,
     formats: Formats,
     replica: ReplicaId,
 ) -> Result<(), Error> {
+    let disk = Arc::new(OverlayDisk::new(disk));
     let store = Arc::new(SnapshotStore::open(disk, snapshot_directory(replica)?, formats)?);
-    let purged = log.group(wal::GroupId(replica.0)).state()?.purged;
+    let log = log.group(wal::GroupId(replica.0));
+    let purged = log.state()?.purged;
     if let Some(error) = store.manifest_damage.clone().or(store.missing_file(purged.is_some())?) {
         return Err(error.into());
     }
@@ -106,5 +112,9 @@ pub fn verify_snapshot(
         return Err(Error::LogGap(gap));
     }
     ReplicaSnapshot(store).check().read(u64::MAX)?;
+    let mut next = LogIndex(snapshot_end);
+    while let Some(last) = log.read(next..LogIndex(u64::MAX), LOG_READ_BYTES)?.pop() {
+        next = last.position.index.next();
+    }
     Ok(())
 }

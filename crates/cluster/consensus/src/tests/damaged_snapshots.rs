@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use disk::{Disk, DiskPath};
+use sim_kv::{Effect, Fault, Operation};
 
 use crate::testing::{Cluster, path};
 use crate::{CheckStep, Formats, GroupOptions, NodeId, ReplicaId, Result, verify_snapshot};
@@ -121,6 +122,32 @@ async fn leader_rewrites_the_damaged_snapshot_that_a_new_replica_needs() {
     let filled = tokio::time::timeout(Duration::from_secs(60), leader.add_learner(ReplicaId(2), NodeId(2)));
     filled.await.expect("in time").expect("caught up");
     assert_has_all_rows(&cluster, 2).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_tables_are_kept_unless_they_can_be_rebuilt() {
+    for damage in DAMAGES {
+        let cluster = with_snapshot().await;
+        damage(&cluster);
+        let node = cluster.node(1);
+        let shard = cluster.group(1).shard();
+        node.groups.rebuild(crate::testing::GROUP).await.expect_err("the snapshot is damaged");
+        node.start().await.expect("started with its tables");
+        assert_has_all_rows(&cluster, 1).await;
+
+        let cluster = with_snapshot().await;
+        damage(&cluster);
+        let node = cluster.node(1);
+        node.tables.faults.push(Fault {
+            skip: 0,
+            operation: Some(Operation::Get),
+            shard: None,
+            effect: Effect::Panic,
+        });
+        node.peek("s0", "key").await.expect_err("the shard is lost");
+        node.groups.rebuild_shard(shard).await.expect_err("the snapshot is damaged");
+        assert!(node.groups.is_lost(shard).expect("a report"), "the shard was wiped");
+    }
 }
 
 #[tokio::test(start_paused = true)]

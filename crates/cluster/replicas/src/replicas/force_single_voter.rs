@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use consensus::{Error, GapPolicy, LogGap, NodeId, ReplicaId, Role, SnapshotError, TopologyMachine};
+use consensus::{Error, GapPolicy, LogGap, NodeId, ReplicaId, Role, TopologyMachine};
 use futures::future::BoxFuture;
 use mailstore::{GroupId, Takeover};
 use topology::{Command, FeatureLevel, NodeState, Rejection, Topology};
@@ -16,8 +16,8 @@ use super::{Contradiction, Placement, Replicas, StartError, TOPOLOGY};
 pub struct ForcedLosses {
     /// The entries that are missing between a group's snapshot and its log.
     pub gaps: BTreeMap<GroupId, LogGap>,
-    /// The groups that are left out, because their snapshot is damaged.
-    pub unreadable: BTreeMap<GroupId, SnapshotError>,
+    /// The groups that are left out, because their replica does not start.
+    pub unreadable: BTreeMap<GroupId, Error>,
 }
 
 impl Replicas {
@@ -69,7 +69,7 @@ impl Replicas {
         Ok(losses)
     }
 
-    /// Like [`start_all`](Self::start_all). With [`GapPolicy::Skip`], it adds the groups whose snapshot is damaged to `losses`, and starts the others.
+    /// Like [`start_all`](Self::start_all). With [`GapPolicy::Skip`], it adds the groups that do not start to `losses`, and starts the others.
     ///
     /// # Errors
     /// As [`start_all`](Self::start_all).
@@ -92,10 +92,10 @@ impl Replicas {
         losses: &mut ForcedLosses,
     ) -> Result<(), StartError> {
         match error {
-            StartError::Replica { group, source: Error::Snapshot(error @ SnapshotError::Damaged { .. }) }
+            StartError::Replica { group, source: error }
                 if policy == GapPolicy::Skip && !losses.unreadable.contains_key(&group) =>
             {
-                tracing::warn!(group = group.0, %error, "leaving out a group whose snapshot is damaged");
+                tracing::warn!(group = group.0, %error, "leaving out a group that does not start");
                 Arc::make_mut(&mut self.inner.placement.write()).groups.remove(&group);
                 losses.unreadable.insert(group, error);
                 Ok(())

@@ -224,11 +224,12 @@ impl Replicas {
             // A replica that has failed is already stopped.
             drop(self.inner.topology.stop(TOPOLOGY).await);
         }
-        let rebuilt = self.inner.groups.rebuild_shard(partition).await;
-        if let Some(group) = affected {
-            self.start_topology(group.replica()).await?;
+        let departed = self.inner.leaving.lock().keys().copied().collect();
+        let rebuilt = self.inner.groups.rebuild_shard_without(partition, &departed).await;
+        match affected {
+            Some(group) => rebuilt.and(self.start_topology(group.replica()).await.map(drop)),
+            None => rebuilt,
         }
-        rebuilt
     }
 }
 

@@ -10,6 +10,8 @@ use super::FjallOptions;
 use super::store::Store;
 use crate::LossCause;
 use crate::engine::RebuildReason;
+use crate::guard::guarded;
+use crate::obstacle::fail_on_obstacle;
 use crate::shard::{self, FJALL_MAGIC, Instance, Reopened, attempt, generation_directory};
 
 /// After this many consecutive starts have died while opening the files, they count as damaged. One is not enough: the
@@ -44,44 +46,55 @@ pub(super) fn create(directory: &Path, generation: u64, options: &FjallOptions) 
     Ok(store)
 }
 
-/// Opens the files of the last run, however it ended, unless they are damaged. Fails if a full disk may be the only
-/// obstacle.
+/// Opens the files of the last run, however it ended, unless they are damaged. Fails if they may be intact, and something else is
+/// the obstacle.
 pub(super) fn reopen(directory: &Path, options: &FjallOptions) -> io::Result<Reopened<Store>> {
-    let reopened = shard::read_marker(directory, FJALL_MAGIC, Marker::parse)?.and_then(|marker| {
-        let generation = marker.generation;
-        let files = generation_directory(directory, generation);
-        if marker.unfinished_opens >= UNFINISHED_OPENS_MAX || !has_intact_manifests(&files) {
-            return Err(RebuildReason::FilesDamaged);
-        }
-        let count_opens = |unfinished_opens| {
-            let marker = Marker { generation, unfinished_opens };
-            // A full disk is no reason to discard the tables.
-            if let Err(error) = marker.write(directory) {
-                tracing::warn!(%error, "failed to update the marker of the tables; opening them anyway");
-            }
-        };
-        count_opens(marker.unfinished_opens + 1);
-        let opened = attempt(|| Store::reopen(&files, options));
-        count_opens(0);
-        let db = opened.map_err(RebuildReason::OpenFailed)?;
-        Ok(Instance { db, generation })
-    });
-    if let Err(RebuildReason::OpenFailed(_)) = &reopened {
-        shard::require_space(directory)?;
+    let marker = match shard::read_marker(directory, FJALL_MAGIC, Marker::parse)? {
+        Ok(marker) => marker,
+        Err(reason) => return Ok(Err(reason)),
+    };
+    let generation = marker.generation;
+    let files = generation_directory(directory, generation);
+    if marker.unfinished_opens >= UNFINISHED_OPENS_MAX {
+        return Ok(Err(RebuildReason::FilesDamaged));
     }
-    Ok(reopened)
+    if let Err(error) = verify_manifests(&files) {
+        fail_on_obstacle(&files, &error)?;
+        return Ok(Err(RebuildReason::FilesDamaged));
+    }
+    let count_opens = |unfinished_opens| {
+        let marker = Marker { generation, unfinished_opens };
+        // A full disk is no reason to discard the tables.
+        if let Err(error) = marker.write(directory) {
+            tracing::warn!(%error, "failed to update the marker of the tables; opening them anyway");
+        }
+    };
+    count_opens(marker.unfinished_opens + 1);
+    let opened = guarded(|| Store::reopen(&files, options));
+    count_opens(0);
+    let cause = match opened {
+        Ok(Ok(db)) => return Ok(Ok(Instance { db, generation })),
+        Ok(Err(error)) => {
+            fail_on_obstacle(&files, &error)?;
+            LossCause::Failed(error.to_string())
+        }
+        Err(panic) => panic,
+    };
+    shard::require_space(directory)?;
+    Ok(Err(RebuildReason::OpenFailed(cause)))
 }
 
 /// Verifies the manifest of each tree. A damaged one could omit a file, and with it rows.
-fn has_intact_manifests(files: &Path) -> bool {
-    let is_intact = |tree: io::Result<fs::DirEntry>| {
-        let tree = tree.ok()?.path();
+fn verify_manifests(files: &Path) -> io::Result<()> {
+    for tree in fs::read_dir(files.join("keyspaces"))? {
+        let tree = tree?.path();
         // The number of the current manifest, and its checksum.
-        let current = fs::read(tree.join("current")).ok()?;
-        let (number, rest) = current.split_first_chunk()?;
-        let manifest = fs::read(tree.join(format!("v{}", u64::from_le_bytes(*number)))).ok()?;
-        Some(xxh3_128(&manifest) == u128::from_le_bytes(*rest.first_chunk()?))
-    };
-    let trees = fs::read_dir(files.join("keyspaces"));
-    trees.is_ok_and(|mut trees| trees.all(|tree| is_intact(tree) == Some(true)))
+        let current = fs::read(tree.join("current"))?;
+        let (number, rest) = current.split_first_chunk().ok_or(io::ErrorKind::InvalidData)?;
+        let manifest = fs::read(tree.join(format!("v{}", u64::from_le_bytes(*number))))?;
+        if rest.first_chunk() != Some(&xxh3_128(&manifest).to_le_bytes()) {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+    }
+    Ok(())
 }

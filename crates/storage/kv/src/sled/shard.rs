@@ -15,7 +15,8 @@ use super::files;
 use super::marker::{Marker, ShutdownState};
 use crate::engine::{RebuildReason, ShardId};
 use crate::guard::message;
-use crate::shard::{Database, Instance, Reopened, Shard, attempt, generation_directory};
+use crate::obstacle::fail_on_obstacle;
+use crate::shard::{Database, DiscardCheck, Instance, Reopened, Shard, attempt, generation_directory};
 use crate::{KvError, LossCause};
 
 /// A shard in any state.
@@ -43,12 +44,18 @@ enum Check {
 }
 
 /// Opens a shard, empty if its contents cannot be trusted.
-pub(super) fn open(id: ShardId, options: &Arc<SledOptions>) -> Result<SledShard, KvError> {
+pub(super) fn open(
+    id: ShardId,
+    options: &Arc<SledOptions>,
+    may_discard: &DiscardCheck<'_>,
+) -> Result<SledShard, KvError> {
     let owned = Arc::clone(options);
-    let create =
-        move |directory: &Path, generation| open_store(directory, &owned, generation, Check::Unneeded);
+    let create = move |directory: &Path, generation| {
+        open_store(directory, &owned, generation, Check::Unneeded)
+            .map_err(|error| LossCause::Failed(error.to_string()))?
+    };
     let reopen = |directory: &Path| reopen(directory, options);
-    Shard::open(id, &options.directory, reopen, Box::new(create))
+    Shard::open(id, &options.directory, reopen, Box::new(create), may_discard)
 }
 
 /// Verifies the checksum of a table that the last run may have left corrupt. A mismatch loses the shard. Call it before
@@ -106,18 +113,6 @@ fn mark_clean(directory: &Path, options: &SledOptions, generation: u64) -> io::R
     .write(directory)
 }
 
-/// Returns whether a shard was in use when an earlier boot ended.
-pub(super) fn was_interrupted(id: ShardId, options: &SledOptions) -> io::Result<bool> {
-    let directory = crate::shard::shard_directory(&options.directory, id);
-    if !directory.try_exists()? {
-        return Ok(false);
-    }
-    let marker = Marker::read(&directory)?;
-    Ok(marker.is_ok_and(|marker| {
-        marker.shutdown_state == ShutdownState::Running && !marker.boot_id.is_same_boot(&options.boot_id)
-    }))
-}
-
 /// Opens the files of the last run if they can be trusted.
 fn reopen(directory: &Path, options: &SledOptions) -> io::Result<Reopened<SledStore>> {
     let marker = match Marker::read(directory)? {
@@ -132,8 +127,8 @@ fn reopen(directory: &Path, options: &SledOptions) -> io::Result<Reopened<SledSt
         ShutdownState::Running => Check::VerifyChecksums,
     };
     let generation = marker.generation;
-    let opened = open_store(directory, options, generation, check).map_err(RebuildReason::OpenFailed);
-    Ok(opened.map(|db| Instance { db, generation }))
+    let opened = open_store(directory, options, generation, check)?;
+    Ok(opened.map(|db| Instance { db, generation }).map_err(RebuildReason::OpenFailed))
 }
 
 /// Returns why the files that `marker` describes cannot be trusted, if they cannot.
@@ -160,20 +155,18 @@ fn rebuild_reason(
 }
 
 /// Marks the shard as running and opens one generation on a separate thread, which contains any panic along with sled's
-/// thread-local state.
+/// thread-local state. The inner error is damage, and the outer one is not.
 fn open_store(
     directory: &Path,
     options: &SledOptions,
     generation: u64,
     check: Check,
-) -> Result<SledStore, LossCause> {
-    let failed = |error: io::Error| LossCause::Failed(error.to_string());
-    fs::create_dir_all(generation_directory(directory, generation)).map_err(failed)?;
-    Marker::running(generation, options.shards, &options.boot_id).write(directory).map_err(failed)?;
-    let config = sled::Config::new()
-        .path(generation_directory(directory, generation))
-        .cache_capacity(options.cache_bytes_per_shard)
-        .flush_every_ms(
+) -> io::Result<Result<SledStore, LossCause>> {
+    let files = generation_directory(directory, generation);
+    fs::create_dir_all(&files)?;
+    Marker::running(generation, options.shards, &options.boot_id).write(directory)?;
+    let config =
+        sled::Config::new().path(&files).cache_capacity(options.cache_bytes_per_shard).flush_every_ms(
             options.flush_interval.map(|every| u64::try_from(every.as_millis()).unwrap_or(u64::MAX)),
         );
     let opener = thread::Builder::new().name("open-shard".to_owned()).spawn(move || {
@@ -184,9 +177,14 @@ fn open_store(
         };
         Ok::<_, sled::Error>(SledStore { tree, unverified })
     });
-    match opener.map_err(failed)?.join() {
+    Ok(match opener?.join() {
         Ok(Ok(store)) => Ok(store),
-        Ok(Err(error)) => Err(LossCause::Failed(error.to_string())),
+        Ok(Err(error)) => {
+            if let sled::Error::Io(error) = &error {
+                fail_on_obstacle(&files, error)?;
+            }
+            Err(LossCause::Failed(error.to_string()))
+        }
         Err(payload) => Err(LossCause::Panicked(message(payload.as_ref()))),
-    }
+    })
 }

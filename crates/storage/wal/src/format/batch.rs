@@ -117,6 +117,23 @@ fn read_frames(body: &[u8], body_offset: u64) -> (Vec<(u64, usize, Frame<'_>)>, 
     (frames, all_valid && at == body.len())
 }
 
+/// Returns the frames of a batch whose header is unreadable, if they and their padding fill the bytes from `offset` to `end`.
+pub(crate) fn frames_without_header(
+    bytes: &[u8],
+    offset: u64,
+    end: u64,
+) -> Option<Vec<(u64, usize, Frame<'_>)>> {
+    let mut at = usize::try_from(offset).ok()?.checked_add(BATCH_HEADER_BYTES)?;
+    let bytes = bytes.get(..usize::try_from(end).ok()?)?;
+    let mut frames = Vec::new();
+    while let Ok((frame, len)) = decode_frame(bytes.get(at..)?) {
+        frames.push((at as u64, len, frame));
+        at += len;
+    }
+    let is_padding = pad(at as u64) == end && bytes.get(at..)?.iter().all(|byte| *byte == 0);
+    (is_padding && !frames.is_empty()).then_some(frames)
+}
+
 fn header_at(bytes: &[u8], segment: SegmentId, offset: u64) -> Option<BatchHeader> {
     let header = BatchHeader::decode(bytes.get(usize::try_from(offset).ok()?..)?)?;
     (header.segment == segment && header.offset == offset).then_some(header)

@@ -17,13 +17,21 @@ pub(crate) struct Replay {
     pub(crate) expected: Option<BatchNumber>,
     /// The newest batch that has been replayed.
     pub(crate) newest: Option<BatchNumber>,
+    /// The entries that were found after a gap in their group.
+    pub(crate) after_gap: BTreeMap<GroupId, BTreeMap<LogIndex, Location>>,
+    /// How many corrupt ranges have cost a known number of records, and the sum of those.
+    counted_damages: usize,
+    lost_records: u64,
+    /// The records that the sequence numbers of all groups skip.
+    skipped_records: u64,
 }
 
 /// The evidence about the integrity of one group.
 #[derive(Debug, Default, Clone, Copy)]
 struct GroupEvidence {
-    /// The number of corrupt ranges before its latest in-sequence record.
+    /// The number of corrupt ranges before its latest record.
     damages_survived: usize,
+    sequence: u64,
     broken: Option<HistoryGap>,
 }
 
@@ -55,15 +63,35 @@ impl Replay {
         self.expected = Some(BatchNumber(number.0.saturating_add(1)));
     }
 
+    /// Records that the latest corrupt range has cost exactly this many records.
+    pub(super) fn count_lost_records(&mut self, count: u64) {
+        self.counted_damages += 1;
+        self.lost_records += count;
+    }
+
     fn record(&mut self, frame: &Frame<'_>, location: Location) {
-        if self.groups.get(&frame.group).is_some_and(|evidence| evidence.broken.is_some()) {
-            self.record_after_gap(frame);
+        // A checkpoint repeats the number of the group's last record, and a removal lets the numbers begin again.
+        let is_checkpoint = frame.kind == FrameKind::Checkpoint;
+        if let Some(evidence) = self.groups.get(&frame.group) {
+            let expected = evidence.sequence.saturating_add(u64::from(!is_checkpoint));
+            self.skipped_records =
+                self.skipped_records.saturating_add(frame.sequence.saturating_sub(expected));
+        }
+        self.apply(frame, location);
+        if let Some(evidence) = self.groups.get_mut(&frame.group) {
+            evidence.damages_survived = self.damages.len();
+            evidence.sequence = frame.sequence;
+        }
+    }
+
+    fn apply(&mut self, frame: &Frame<'_>, location: Location) {
+        if self.is_broken(frame.group) {
+            self.record_after_gap(frame, location);
             return;
         }
         match self.index.apply(frame, location) {
             Ok(()) => {
-                let damages_survived = self.damages.len();
-                self.groups.insert(frame.group, GroupEvidence { damages_survived, broken: None });
+                self.groups.entry(frame.group).or_default();
             }
             Err(_) => {
                 if self.damages.is_empty() {
@@ -73,7 +101,7 @@ impl Replay {
                     self.damages.push(Damage { segment, offset, len, reason: DamageReason::Inconsistent });
                 }
                 self.break_group(frame.group);
-                self.record_after_gap(frame);
+                self.record_after_gap(frame, location);
             }
         }
     }
@@ -90,11 +118,19 @@ impl Replay {
 
     /// Handles a record after a gap in its group. Entries there can no longer be trusted to be contiguous, but a vote
     /// remains binding whatever else was lost.
-    fn record_after_gap(&mut self, frame: &Frame<'_>) {
+    fn record_after_gap(&mut self, frame: &Frame<'_>, location: Location) {
         if frame.kind == FrameKind::Remove {
             self.index.remove(frame.group);
             self.groups.remove(&frame.group);
+            self.after_gap.remove(&frame.group);
             return;
+        }
+        let found = self.after_gap.entry(frame.group).or_default();
+        if matches!(frame.kind, FrameKind::Append | FrameKind::Truncate) {
+            drop(found.split_off(&frame.index));
+        }
+        if matches!(frame.kind, FrameKind::Append | FrameKind::Carry) {
+            found.insert(frame.index, location);
         }
         let checkpoint =
             (frame.kind == FrameKind::Checkpoint).then(|| CheckpointState::decode(frame.payload)).flatten();
@@ -142,6 +178,15 @@ impl Replay {
         self.groups.get(&group).is_some_and(|evidence| evidence.broken.is_some())
     }
 
+    /// Returns whether records may be lost after the last one that was found of a group. They are not if the gaps in sequence numbers
+    /// account for every lost record.
+    pub(crate) fn may_lack_end(&self, group: GroupId) -> bool {
+        let is_explained =
+            self.counted_damages == self.damages.len() && self.lost_records == self.skipped_records;
+        !is_explained
+            && self.groups.get(&group).is_none_or(|evidence| evidence.damages_survived < self.damages.len())
+    }
+
     /// Returns the groups that lost records or may have.
     pub(super) fn group_damages(&self) -> Vec<GroupDamage> {
         let mut damages = Vec::new();
@@ -156,7 +201,7 @@ impl Replay {
                     last_before: broken.last_before,
                     highest_after: broken.highest_after,
                 },
-                None if evidence.damages_survived < self.damages.len() => GroupDamage {
+                None if self.may_lack_end(*group) => GroupDamage {
                     group: *group,
                     certainty: LossCertainty::Possible,
                     last_before: state.last(),

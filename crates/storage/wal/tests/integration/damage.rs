@@ -157,11 +157,17 @@ fn missing_segment_is_detected() {
     }
 }
 
-/// Returns a log in which one group's entries 4 to 6 are corrupt and another group is intact.
+/// Returns a log in which one group's entry 4 is corrupt and two other groups are intact.
 fn damaged() -> SimDisk {
+    damaged_at(49)
+}
+
+/// Flips the byte at an offset in the batch that has the entries 4 to 6.
+fn damaged_at(offset: u64) -> SimDisk {
     let disk = SimDisk::new(9);
     let log = open(&disk).unwrap();
     let (hit, spared) = (log.group(GROUPS[0]), log.group(GROUPS[1]));
+    log.group(GROUPS[2]).append([entry(1, 1)], ignore()).unwrap();
     hit.save_vote(vote(1, "first"), ignore()).unwrap();
     hit.append((1..=3).map(|index| entry(1, index)), ignore()).unwrap();
     let before = disk_end(&disk);
@@ -171,7 +177,7 @@ fn damaged() -> SimDisk {
     hit.save_vote(vote(8, "later"), ignore()).unwrap();
     drop(log);
     let path = files(&disk, ".wal").pop().unwrap();
-    assert!(disk.flip_bits(&path, before + 1, 0xff));
+    assert!(disk.flip_bits(&path, before + offset, 0xff));
     disk
 }
 
@@ -195,6 +201,44 @@ fn report_identifies_location_and_groups() {
     assert_eq!((report.groups.len(), group.group), (1, GROUPS[0]));
     assert_eq!(group.certainty, LossCertainty::Certain);
     assert_eq!((group.last_before, group.highest_after), (Some(LogIndex(3)), Some(LogIndex(7))));
+}
+
+#[test]
+fn entries_after_the_damage_are_readable() {
+    let plan = RepairPlan::prepare(Arc::new(damaged().mount()), wal_dir(), options()).unwrap().unwrap();
+    assert_eq!(plan.entries_after_prefix(GROUPS[0]), [5, 6, 7].map(|index| entry(1, index)));
+    assert!(!GROUPS.into_iter().any(|group| plan.may_lack_end(group)));
+}
+
+#[test]
+fn damaged_batch_header_costs_no_entry() {
+    let disk = damaged_at(1);
+    let plan = RepairPlan::prepare(Arc::new(disk.mount()), wal_dir(), options()).unwrap().unwrap();
+    assert_eq!(plan.report().groups, []);
+    plan.apply(RepairPolicy::KeepPrefix).unwrap();
+    assert_eq!(open(&disk).unwrap().group(GROUPS[0]).state().unwrap().last, Some(position(1, 7)));
+}
+
+/// A group that the report does not list has lost nothing, wherever a bit flips.
+#[test]
+fn unlisted_groups_are_whole() {
+    let (pristine, expected) = sample(14);
+    for (file, path) in files(&pristine, ".wal").iter().enumerate() {
+        for offset in (0..len(&pristine, path)).step_by(11) {
+            let (disk, _) = sample(14);
+            assert!(disk.flip_bits(&files(&disk, ".wal")[file], offset, 0x10));
+            let Some(plan) = RepairPlan::prepare(Arc::new(disk.mount()), wal_dir(), options()).unwrap()
+            else {
+                continue;
+            };
+            let listed: Vec<_> = plan.report().groups.iter().map(|damage| damage.group).collect();
+            plan.apply(RepairPolicy::KeepPrefix).unwrap();
+            let found = contents(&open(&disk).unwrap());
+            for (at, group) in GROUPS.iter().enumerate().filter(|(_, group)| !listed.contains(group)) {
+                assert_eq!(found[at], expected[at], "{group}: {path} {offset}");
+            }
+        }
+    }
 }
 
 #[test]
