@@ -12,10 +12,10 @@ server, *facteur = sys.argv[1:]
 user, password = os.environ["MAIL_USER"], os.environ["MAIL_PASSWORD"]
 
 
-def account(action: str, *arguments: str) -> None:
+def account(action: str, *arguments: str, typed: str = password) -> None:
     """Changes the account."""
     command = [*facteur, "account", action, user, *arguments]
-    subprocess.run(command, input=password, text=True, check=True, stdout=sys.stderr)
+    subprocess.run(command, input=typed, text=True, check=True, stdout=sys.stderr)
 
 
 def connect() -> smtplib.SMTP:
@@ -53,6 +53,7 @@ offer(thief)
 account("resume")
 thief = connect()
 offer(thief)
-account("secure", "--password-stdin")
+account("secure", "--password-stdin", typed="another long password")
 offer(thief)
+account("passwd", "--password-stdin")
 offer(connect())

@@ -25,7 +25,7 @@ def wait_until(holds: Callable[[], bool], seconds: float, what: str) -> None:
 
 @dataclass
 class Demo:
-    """A cluster with 3 storage nodes, `storage-1` and so on, and 2 proxies."""
+    """A cluster with 3 storage nodes, named like their directories `storage-1` and so on, and 2 proxies."""
 
     program: Path
     directory: Path
@@ -63,7 +63,8 @@ class Demo:
                 start_new_session=True,
             )
         wait_until(self.is_up, START_SECONDS_MAX, f"the demo starts: {self.output.read_text()}")
-        self.pids = {name: int(pid) for name, pid in re.findall(r"^(\S+) pid: (\d+)", self.output.read_text(), re.M)}
+        printed = re.findall(r"^(\S+) pid: (\d+)", self.output.read_text(), re.M)
+        self.pids = {name.replace("node", "storage"): int(pid) for name, pid in printed}
 
     def is_up(self) -> bool:
         """Returns whether the demo has printed its complete banner."""
@@ -114,7 +115,7 @@ class Demo:
 
     def start_again(self, name: str, through: tuple[str, ...] = (), **variables: str) -> None:
         """Restarts a dead process with the command that the demo printed, optionally through a wrapper."""
-        again = re.compile(rf"^{name} exited .*?; restart it with: (.*)$", re.M)
+        again = re.compile(rf"^{name.replace('storage', 'node')} exited .*?; restart it with: (.*)$", re.M)
         wait_until(lambda: again.search(self.output.read_text()) is not None, 10, f"{name} ends")
         line = again.findall(self.output.read_text())[-1]
         with (self.directory / name / "facteur.log").open("ab") as log:

@@ -535,6 +535,7 @@ fn a_thief_does_not_return_to_an_account_that_was_secured_meanwhile() {
     back_up(&server);
     let inventory = |server: &Server| run(server, &format!("account inventory {ALICE} -o json"));
     let expected = revert_and(&mut server, &snapshot, &scratch, |server| {
+        with_input(server, &format!("account passwd {ALICE} --password-stdin"), "the stolen password");
         with_input(server, &format!("account secure {ALICE} --password-stdin"), &server.access().password);
         inventory(server)
     });

@@ -49,7 +49,7 @@ impl Demo {
     }
 
     fn pids(&self) -> Vec<Pid> {
-        let names = ["storage-1", "storage-2", "storage-3", "proxy-1", "proxy-2"];
+        let names = ["node-1", "node-2", "node-3", "proxy-1", "proxy-2"];
         names.map(|name| self.pid(name)).to_vec()
     }
 
@@ -139,6 +139,7 @@ fn demo_survives_node_loss_and_restart() {
     Program::new("sh").arguments(["-c", &doctor]).succeed();
     let status = Program::new("sh").arguments(["-c", &demo.output_after("status: ")]).run();
     assert!(status.text().contains("target voters 3"), "{status}");
+    assert!(demo.output_after("console on node-2: ").starts_with("https://127.0.0.12:"));
     let mut watcher = demo.log_in("proxy-1");
     let mut writer = demo.log_in("proxy-2");
     let mut expected = bodies(&mut writer);
@@ -147,7 +148,7 @@ fn demo_survives_node_loss_and_restart() {
     let mut idle = watcher.idle();
     let mut restarted = Vec::new();
     // One of the three leads the account's group.
-    for node in ["storage-1", "storage-2", "storage-3"] {
+    for node in ["node-1", "node-2", "node-3"] {
         kill_process(demo.pid(node), Signal::KILL).expect("killed");
         let line = demo.output_after(&format!("{node} exited (signal: 9 (SIGKILL)); restart it with: "));
         let message = mail::message(&format!("Without {node}"), "with two of three");

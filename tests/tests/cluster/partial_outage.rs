@@ -180,7 +180,10 @@ fn check_site(api: &Api<'_>) {
     let site = api.get("site");
     assert_eq!(
         site["cluster"]["findings"][0]["text"],
-        "node-1 and node-2 reach no majority of the storage nodes: ask another node"
+        format!(
+            "node-1 and node-2 reach no majority of the storage nodes: about {} % of the users have no mail, unless the others still run",
+            site["cluster"]["unavailable_percent"]
+        )
     );
     assert!((70..80).contains(&site["cluster"]["unavailable_percent"].as_u64().expect("a share")), "{site}");
 }

@@ -81,6 +81,7 @@ impl DeletedArguments {
             subject: self.subject.clone(),
             includes_old_drafts: self.old_drafts,
             uid: None,
+            listed_below: None,
         }
     }
 }

@@ -114,6 +114,21 @@ impl Verifiers {
         Ok(Self { scram: password.scram().cloned(), password: Some(password) })
     }
 
+    /// Returns whether these are the verifiers of a user's password. Slow: run it on the bounded pool.
+    #[must_use]
+    pub fn is_of_password(&self, user: &str, password: &str) -> bool {
+        self.password.as_ref().is_some_and(|hash| hash.verify(user, password))
+    }
+
+    /// Like [`is_of_password`](Self::is_of_password), for a hash. One with another salt cannot be compared, and counts as another.
+    #[must_use]
+    pub fn is_of_hash(&self, user: &str, hash: &str) -> bool {
+        PasswordHash::parse(hash).is_ok_and(|hash| match hash.plaintext() {
+            Some((password, _)) => self.is_of_password(user, password),
+            None => self.password.as_ref() == Some(&hash),
+        })
+    }
+
     /// Returns whether an earlier build derived the verifiers, so that the password may be a lock marker.
     pub(crate) fn may_be_of_lock_marker(&self) -> bool {
         let hash = self.password.as_ref().map(PasswordHash::as_str);

@@ -70,10 +70,15 @@ impl Banner<'_> {
 
     /// Returns the line with the console's link, which ends the output, so that nobody misses it.
     pub fn console_line(&self) -> String {
+        let line = |address| format!("\nconsole: {}\n", self.console_link(address));
+        self.pages.console.map(line).unwrap_or_default()
+    }
+
+    /// Returns the link that logs in to a node's console.
+    pub fn console_link(&self, address: SocketAddr) -> String {
         // A browser sends no fragment to the server, and the page removes the token from its history.
         let login = self.token.map(|token| format!("?token={token}")).unwrap_or_default();
-        let line = |address| format!("\nconsole: https://{address}/console#/staff{login}\n");
-        self.pages.console.map(line).unwrap_or_default()
+        format!("https://{address}/console#/staff{login}")
     }
 }
 

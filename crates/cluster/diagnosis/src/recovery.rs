@@ -12,6 +12,15 @@ const PAGE: &str = "See \"Something is lost\" in the manual.";
 /// the command too.
 #[must_use]
 pub fn remedy(topology: &Topology, has_survived: impl Fn(NodeId) -> bool) -> Fix {
+    remedy_given(topology, true, has_survived)
+}
+
+/// Like [`remedy`], for a caller who knows whether the cluster has a backup.
+pub(crate) fn remedy_given(
+    topology: &Topology,
+    has_backup: bool,
+    has_survived: impl Fn(NodeId) -> bool,
+) -> Fix {
     let survivors: Vec<_> = topology.nodes.iter().filter(|(id, _)| has_survived(**id)).collect();
     if let Some(site) = &topology.sites.standby
         && !survivors.is_empty()
@@ -23,6 +32,18 @@ pub fn remedy(topology: &Topology, has_survived: impl Fn(NodeId) -> bool) -> Fix
     let complete =
         survivors.iter().filter(|(id, _)| topology.replicas_on(**id).count() == topology.groups.len());
     let complete: Vec<_> = complete.map(|(_, node)| node.name.as_str()).collect();
+    let nodes = complete.join(" or ");
+    if !has_backup && complete.is_empty() {
+        let advice = format!(
+            "keep the data directories, run `facteur salvage --to DIR` on each, and import that mail into a new cluster. {PAGE}"
+        );
+        return Fix::new(advice, "facteur salvage --to DIR");
+    }
+    if !has_backup {
+        let advice =
+            format!("stop all storage nodes, run `facteur recover` on {nodes}, and start that node. {PAGE}");
+        return Fix::new(advice, "facteur recover");
+    }
     if complete.is_empty() || topology.feature_level < FeatureLevel::BACKUP_FORKS {
         let command = format!("facteur restore --all --from {}", topology.cluster);
         let advice = format!(
@@ -37,7 +58,6 @@ pub fn remedy(topology: &Topology, has_survived: impl Fn(NodeId) -> bool) -> Fix
     } else {
         "Then run `facteur backup catch-up`"
     };
-    let nodes = complete.join(" or ");
     Fix::new(
         format!(
             "stop all storage nodes, run `facteur recover` on {nodes}, and start that node. {then}. {PAGE}"

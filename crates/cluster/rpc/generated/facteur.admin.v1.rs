@@ -552,6 +552,9 @@ pub struct DeletedQuery {
     /// Only the message with this `uid`.
     #[prost(uint32, optional, tag = "7")]
     pub uid: ::core::option::Option<u32>,
+    /// A listing describes only messages with a lower `uid`.
+    #[prost(uint32, optional, tag = "8")]
+    pub listed_below: ::core::option::Option<u32>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Moment {

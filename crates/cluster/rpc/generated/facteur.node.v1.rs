@@ -711,6 +711,12 @@ pub struct EncodedRequest {
     /// Whether they are for a new app password.
     #[prost(bool, tag = "221")]
     pub app_password: bool,
+    /// Whether the account's current password is refused.
+    #[prost(bool, tag = "222")]
+    pub resets: bool,
+    /// Whether that password is refused unless securing the account has just set it.
+    #[prost(bool, tag = "223")]
+    pub secures: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AccountRequest {
@@ -1945,6 +1951,9 @@ pub struct ProcessReport {
     /// Its memory budget; 0 from an earlier version.
     #[prost(uint64, tag = "33")]
     pub memory_budget_bytes: u64,
+    /// The address on which a storage node serves the console.
+    #[prost(string, optional, tag = "50")]
+    pub console_listener: ::core::option::Option<::prost::alloc::string::String>,
     /// The first team addresses of its groups that keep messages, which nobody can open.
     #[prost(string, repeated, tag = "34")]
     pub teams_with_mail: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,

@@ -59,6 +59,8 @@ pub struct ProcessReport {
     pub offload: Option<OffloadReport>,
     /// The path of the process's settings file.
     pub settings_file: Option<String>,
+    /// The address on which a storage node serves the console.
+    pub console_listener: Option<String>,
     /// The options that are set, one line each. Texts, paths and addresses are withheld.
     pub settings: Vec<String>,
     /// A storage node's metrics in Prometheus's text format, on request.
@@ -244,6 +246,7 @@ messages! {
     ProcessReport => ProcessReport {
         name, instance, pod, version, roles, silent => silent_seconds as Seconds, certificate, listener_problem,
         disk_free_bytes, last_backup, services, leftover_domains, offload, settings_file, settings, metrics, absences,
+        console_listener,
         foreign_callers, waits, orphaned_targets, namespace, clock_offset_seconds, broken_links, rejected_certificate, queued_mail,
         failing_jobs, full_directory, keeps_old_tables, sled_table_bytes,
         teams_with_mail, blocked_senders, saved_groups, unsaved_groups, scrub, memory_budget_bytes,

@@ -6,6 +6,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use unicode_normalization::UnicodeNormalization;
+use unicode_normalization::char::is_combining_mark;
+
 use crate::account::{Account, AccountState};
 use crate::address::Address;
 use crate::ids::AccountId;
@@ -20,6 +23,27 @@ pub const SMALL_DOMAIN_ACCOUNTS_MAX: u64 = 100;
 const DORMANT_AFTER: Duration = Duration::from_hours(90 * 24);
 /// An account is nearly full from this share of its quota on.
 const NEARLY_FULL_PERMILLE: u64 = 900;
+
+/// Returns a name as a search compares it: in lower case, and without accents and apostrophes.
+#[must_use]
+pub fn search_key(name: &str) -> String {
+    let mut key = String::new();
+    for character in name.nfkd().flat_map(char::to_lowercase) {
+        match character {
+            '\'' | '‘' | '’' | 'ʼ' => {}
+            'æ' => key.push_str("ae"),
+            'œ' => key.push_str("oe"),
+            'ß' => key.push_str("ss"),
+            'đ' => key.push('d'),
+            'ı' => key.push('i'),
+            'ł' => key.push('l'),
+            'ø' => key.push('o'),
+            _ if is_combining_mark(character) => {}
+            _ => key.push(character),
+        }
+    }
+    key
+}
 
 /// An entry in a domain's index of addresses, which has this order.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -231,10 +231,16 @@ impl Vacation {
         }
     }
 
+    /// Returns whether no more replies will be sent. Such a reply only keeps its text.
+    #[must_use]
+    pub fn has_ended(&self, now: Timestamp) -> bool {
+        self.end.is_some_and(|end| end <= now)
+    }
+
     /// Returns whether replies are sent at this time.
     #[must_use]
     pub fn is_active(&self, now: Timestamp) -> bool {
-        self.start.is_none_or(|start| start <= now) && self.end.is_none_or(|end| now < end)
+        self.start.is_none_or(|start| start <= now) && !self.has_ended(now)
     }
 }
 

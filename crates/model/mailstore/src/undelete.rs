@@ -139,6 +139,16 @@ pub struct DeletedQuery {
     pub includes_old_drafts: bool,
     /// The message has this [UID](DeletedMessage::uid).
     pub uid: Option<Uid>,
+    /// A listing describes only messages with a lower UID. It still counts all, and a restore ignores this.
+    pub listed_below: Option<Uid>,
+}
+
+impl DeletedQuery {
+    /// Returns whether the number of matches reveals senders or subjects.
+    #[must_use]
+    pub fn reads_headers(&self) -> bool {
+        self.sender.is_some() || self.subject.is_some()
+    }
 }
 
 /// The deleted mail that matches a query.

@@ -32,7 +32,8 @@ pub(crate) struct AccountFilter {
     order: Option<Order>,
     /// With `order=address`: the beginning of the address, without the domain.
     prefix: Option<String>,
-    /// With `order=address`: words that the address has anywhere before its domain. A page covers at most 4,000 addresses.
+    /// With `order=address`: words that the address has anywhere before its domain, whatever their case, accents and apostrophes.
+    /// A page covers at most 4,000 addresses.
     contains: Option<String>,
     /// The `next` of the previous page.
     after: Option<String>,

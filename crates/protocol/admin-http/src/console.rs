@@ -84,6 +84,10 @@ pub struct ConsoleOptions {
     pub help_url: Option<String>,
     /// What users enter in a mail program, the preferred ones first.
     pub servers: Vec<MailServer>,
+    /// Whether the site has a smarthost, without which no vacation reply is sent.
+    pub sends_mail: bool,
+    /// Whether the site allows forwards.
+    pub allows_forwards: bool,
 }
 
 /// A picture, as a `data:` URL. Browsers run no script in an SVG that is shown as a picture.
@@ -152,6 +156,8 @@ async fn page(shared: &Shared, options: &ConsoleOptions) -> Response {
         "logo": options.logo,
         "helpUrl": options.help_url,
         "servers": options.servers,
+        "sendsMail": options.sends_mail,
+        "allowsForwards": options.allows_forwards,
         "provider": provider,
     });
     let [site, languages] = [&site.to_string(), LANGUAGES].map(|json| json.replace('<', "\\u003c"));

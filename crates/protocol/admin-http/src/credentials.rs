@@ -149,7 +149,12 @@ async fn set_password(
     check_typed_password(&headers, &ports, &path.selector()?, new.password.as_deref()).await?;
     let secret = input::secret(new.password, new.password_hash)?;
     let account = changeable(&ports, path.selector()?).await?;
-    ports.account_set_secret(&account, secret).await?;
+    // Programs may set the same password again, as in a synchronisation.
+    if has_ticket(&headers) {
+        ports.account_reset_secret(&account, secret).await?;
+    } else {
+        ports.account_set_secret(&account, secret).await?;
+    }
     Ok(StatusCode::NO_CONTENT)
 }
 

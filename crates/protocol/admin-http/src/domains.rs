@@ -53,6 +53,8 @@ pub(crate) struct Domain {
     /// The limit on the sum of its accounts' storage quotas.
     assigned_bytes_max: Option<u64>,
     suspended: bool,
+    /// Whether a change of `suspended` or `sharing` has not reached all accounts. Repeating the request finishes it.
+    unfinished: bool,
     /// `null` follows the site.
     sharing: Option<Sharing>,
     /// The domain whose accounts receive its mail.
@@ -155,6 +157,7 @@ impl From<domain::Domain> for Domain {
             accounts_max: settings.accounts_max,
             assigned_bytes_max: settings.assigned_bytes_max,
             suspended: settings.is_suspended,
+            unfinished: domain.is_policy_pending,
             sharing: settings.sharing.map(Sharing::from),
             alias_of: settings.alias_of.map(|name| name.to_string()),
             hosted: settings.hosting == Hosting::On,

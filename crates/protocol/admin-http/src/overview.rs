@@ -107,6 +107,8 @@ pub struct NodeOverview {
     pub used_percent: Option<u64>,
     /// The free space in its data directory.
     pub free_bytes: Option<u64>,
+    /// The URL of its console; `null` if it has none, does not report, or cannot be reached from another machine.
+    pub console_url: Option<String>,
 }
 
 /// A replica that is being added, moved or removed.

@@ -41,6 +41,10 @@ pub(crate) struct Problem {
 #[derive(Clone, Copy)]
 pub(crate) struct Outage;
 
+/// Marks a response which says that a change may have been made.
+#[derive(Clone, Copy)]
+pub(crate) struct UnknownOutcome;
+
 impl Problem {
     pub(crate) fn new(status: StatusCode, code: &'static str, detail: impl Into<String>) -> Self {
         Self {
@@ -225,7 +229,11 @@ impl IntoResponse for Problem {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let challenge = self.challenge;
         let outage = self.describes_cluster.then_some(Outage);
+        let is_outcome_unknown = self.code == "outcome_unknown";
         let mut response = (status, [(CONTENT_TYPE, PROBLEM_JSON)], Json(self)).into_response();
+        if is_outcome_unknown {
+            response.extensions_mut().insert(UnknownOutcome);
+        }
         if let Some(outage) = outage {
             response.extensions_mut().insert(outage);
         }

@@ -19,7 +19,7 @@ use utoipa::openapi::{Content, Ref, ResponseBuilder};
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::input::{BODY_BYTES_MAX, buffered, has_type};
-use crate::problem::{Outage, PROBLEM_JSON, Problem};
+use crate::problem::{Outage, PROBLEM_JSON, Problem, UnknownOutcome};
 use crate::role::Shared;
 use crate::throttle::Sender;
 use crate::{
@@ -130,6 +130,7 @@ async fn around(
     let sender = token.map_or(Sender::Address(origin.client.address), |token| token.hash.into());
     let is_admitted = shared.throttle.admits(sender, Instant::now());
     let is_for_users = request.uri().path().split('/').take(3).eq(["", "v1", "me"]);
+    let is_read = request.method().is_safe();
     // Even before a refusal: a connection with an unread body is closed, and the client's next request would fail.
     let mut response = match buffered(request).await {
         Err(problem) => ([(CONNECTION, "close")], problem).into_response(),
@@ -142,6 +143,9 @@ async fn around(
                 .into_response()
         }
     };
+    if is_read && response.extensions().get::<UnknownOutcome>().is_some() {
+        response = Problem::from(mailstore::StoreError::unavailable("no response in time")).into_response();
+    }
     if is_for_users && response.extensions().get::<Outage>().is_some() {
         response = Problem::unavailable("your account cannot be reached right now")
             .because("own_account_unavailable")

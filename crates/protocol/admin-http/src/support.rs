@@ -186,6 +186,8 @@ async fn get_own_mailboxes(Owner(ports, account): Owner) -> Result<Json<Page<Mai
 ///
 /// Sets the password, ends all sessions and disables the whole inventory in one step. It deletes no mail and no script. If an identity
 /// source holds the password, change it there first, and send an empty object. Do the same for an account without a password.
+///
+/// The current password is refused, except in a repetition of this request within an hour.
 #[utoipa::path(post, path = "/v1/accounts/{account}/secure", tag = "support", params(AccountPath), request_body = NewPassword,
     responses((status = 200, description = "What was disabled.", body = Inventory)))]
 async fn secure_account(

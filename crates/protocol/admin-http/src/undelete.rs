@@ -29,9 +29,9 @@ pub(crate) struct DeletedFilter {
     since: Option<String>,
     /// Deleted before this time.
     before: Option<String>,
-    /// A part of the sender. Only for site administrators.
+    /// A part of the sender. Only for site administrators, and for an owner whose password is not a help desk's.
     sender: Option<String>,
-    /// A part of the subject. Only for site administrators.
+    /// A part of the subject. Only for site administrators, and for an owner whose password is not a help desk's.
     subject: Option<String>,
     /// Include the drafts that a later version or the sent message has replaced.
     old_drafts: Option<bool>,
@@ -39,6 +39,10 @@ pub(crate) struct DeletedFilter {
     #[schema(minimum = 1)]
     #[param(minimum = 1)]
     uid: Option<u64>,
+    /// For the next page of a search: `latest` has only messages with a lower `uid`. A restore refuses it.
+    #[schema(minimum = 1)]
+    #[param(minimum = 1)]
+    below_uid: Option<u64>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -46,7 +50,7 @@ pub(crate) struct DeletedMail {
     /// The number of messages that match.
     messages: u64,
     mailboxes: Vec<DeletedMailbox>,
-    /// The most recently deleted of those messages.
+    /// The most recently deleted of those messages, at most 1,000.
     latest: Vec<DeletedMessage>,
 }
 
@@ -89,6 +93,13 @@ fn time(field: &str, text: Option<String>) -> Result<Option<PointInTime>, Proble
     text.map(parse).transpose()
 }
 
+fn uid(field: &str, number: u64) -> Result<Uid, Problem> {
+    u32::try_from(number)
+        .ok()
+        .and_then(Uid::new)
+        .ok_or_else(|| Problem::invalid(format!("`{field}` is out of range")))
+}
+
 impl DeletedFilter {
     fn query(self) -> Result<DeletedQuery, Problem> {
         let mailbox = self.mailbox.as_deref().map(MailboxName::parse).transpose();
@@ -99,15 +110,8 @@ impl DeletedFilter {
             sender: self.sender,
             subject: self.subject,
             includes_old_drafts: self.old_drafts.unwrap_or_default(),
-            uid: self
-                .uid
-                .map(|uid| {
-                    u32::try_from(uid)
-                        .ok()
-                        .and_then(Uid::new)
-                        .ok_or_else(|| Problem::invalid("`uid` is out of range"))
-                })
-                .transpose()?,
+            uid: self.uid.map(|number| uid("uid", number)).transpose()?,
+            listed_below: self.below_uid.map(|number| uid("below_uid", number)).transpose()?,
         })
     }
 }
@@ -193,6 +197,9 @@ async fn restore(
     account: &AccountSelector,
     filter: DeletedFilter,
 ) -> Result<Json<RestoredMail>, Problem> {
+    if filter.below_uid.is_some() {
+        return Err(Problem::invalid("`below_uid` only selects a page of a search"));
+    }
     let restored = ports.deleted_restore(account, &filter.query()?).await?;
     Ok(Json(RestoredMail {
         messages: restored.messages,

@@ -39,6 +39,8 @@ fn console(settings: &Settings, host: &str) -> Result<ConsoleOptions, Failure> {
         logo: logo.transpose()?,
         help_url: console.help_url.clone(),
         servers: mail_servers(settings, host),
+        sends_mail: settings.submission.smarthost.is_some(),
+        allows_forwards: settings.sieve.redirects_max > 0,
     })
 }
 

@@ -8,7 +8,7 @@ use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt};
 use mailstore::account_lists::{
     AccountList, DomainList, ListOrder, ListQuery, NamedAccount, Ranking, SMALL_DOMAIN_ACCOUNTS_MAX, Survey,
-    Surveyor,
+    Surveyor, search_key,
 };
 use mailstore::domain::DomainName;
 use mailstore::ports::{AccountLists, AccountPage, TenantAdministration};
@@ -97,8 +97,11 @@ impl AccountRouter {
         if !page.is_complete {
             return Ok(None);
         }
-        let is_wanted =
-            |local: &str| local.starts_with(prefix) && parts.iter().all(|part| local.contains(part));
+        let parts: Vec<_> = parts.iter().map(String::as_str).map(search_key).collect();
+        let is_wanted = |local: &str| {
+            let key = search_key(local);
+            local.starts_with(prefix) && parts.iter().all(|part| key.contains(part.as_str()))
+        };
         let mut entries = page.entries;
         entries.retain(|entry| entry.name.starts_with(prefix));
         let mut end = cut(&mut entries, scanned);

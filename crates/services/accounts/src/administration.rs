@@ -290,6 +290,9 @@ impl Administration for AccountRouter {
         query: &DeletedQuery,
     ) -> Result<DeletedMail, StoreError> {
         let is_password_shared = self.is_password_shared(account).await?;
+        if is_password_shared && query.reads_headers() {
+            return Err(BorderError::TemporaryPassword.into());
+        }
         let account = self.select(account).await?;
         let mut found =
             self.at_leader(account, |node| async move { node.deleted_mail(account, query).await }).await?;
@@ -304,6 +307,9 @@ impl Administration for AccountRouter {
         account: &AccountSelector,
         query: &DeletedQuery,
     ) -> Result<Restored, StoreError> {
+        if query.reads_headers() && self.is_password_shared(account).await? {
+            return Err(BorderError::TemporaryPassword.into());
+        }
         let account = self.select(account).await?;
         let request = self.new_request();
         let by = self.cause.as_deref();

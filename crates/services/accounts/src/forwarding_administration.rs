@@ -97,7 +97,7 @@ impl ForwardingAdministration for AccountRouter {
         vacation: Option<Vacation>,
     ) -> Result<(), StoreError> {
         let info = self.stored_account(account).await?;
-        if vacation.is_some() {
+        if vacation.as_ref().is_some_and(|vacation| !vacation.has_ended(self.now())) {
             self.check_owner_may_send(&info)?;
         }
         self.change_forwarding(info.account.id, ForwardingCommand::SetVacation(vacation)).await

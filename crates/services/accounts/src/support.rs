@@ -9,7 +9,8 @@ use mailstore::address::Address;
 use mailstore::border::{Agent, BorderError};
 use mailstore::command::{AccountCommand, Command};
 use mailstore::ports::{
-    AccountScope, AccountSelector, SecretChange, SecretOwner, SourceLogins, SupportAdministration,
+    AccountScope, AccountSelector, PasswordResets, SecretChange, SecretOwner, SourceLogins,
+    SupportAdministration,
 };
 use mailstore::standing::SourceLogin;
 use mailstore::support::{
@@ -34,9 +35,8 @@ impl SupportAdministration for AccountRouter {
         secret: Option<SecretChange>,
     ) -> Result<Inventory, StoreError> {
         let account = self.select(account).await?;
-        // The salt of the app passwords is not needed, since they end.
         let credentials = match &secret {
-            Some(secret) => Some(self.derive(account, SecretOwner::NewAccount, secret).await?),
+            Some(secret) => Some(self.derive(account, SecretOwner::Secured(account), secret).await?),
             // Without a password there is none to replace, and a new one would bypass the user's identity provider.
             None => {
                 let inventory = self.at_leader(account, |node| async move { node.inventory(account).await });
@@ -100,6 +100,14 @@ impl SupportAdministration for AccountRouter {
 
     async fn mail_undo(&self, scope: &AccountScope, id: String) -> Result<Steps, StoreError> {
         self.undo_removal_in(scope, id).await
+    }
+}
+
+#[async_trait]
+impl PasswordResets for AccountRouter {
+    async fn check_reset(&self, account: &AccountSelector, secret: &SecretChange) -> Result<(), StoreError> {
+        let account = self.select(account).await?;
+        self.derive(account, SecretOwner::Reset(account), secret).await.map(drop)
     }
 }
 

@@ -151,6 +151,19 @@ impl Guard {
         permit.finish(self.administration.mailbox_list(account).await)
     }
 
+    /// Like `account_set_secret`, but refuses the current password: whoever resets one expects the old one to stop working.
+    pub async fn account_reset_secret(
+        &self,
+        account: &AccountSelector,
+        secret: SecretChange,
+    ) -> Result<(), StoreError> {
+        let permit = self.admit("account_set_secret", logged(Support, Account(account))).await?;
+        if let Err(error) = self.resets.check_reset(account, &secret).await {
+            return permit.finish(Err(error));
+        }
+        permit.finish(self.administration.account_set_secret(account, secret).await)
+    }
+
     /// Admits a look at the state of the cluster, which only the site's own staff get. Returns whether they may also see the causes of
     /// its problems, which can name accounts and other servers.
     ///
@@ -265,12 +278,8 @@ fn one_or_all(account: Option<&AccountSelector>) -> Target<'_> {
 
 /// A caller who may filter by sender or subject can read them, one guess at a time.
 fn undeleting<'a>(need: Need, account: &'a AccountSelector, query: &DeletedQuery) -> Call<'a> {
-    let call = if query.sender.is_some() || query.subject.is_some() {
-        logged(Site, Account(account))
-    } else {
-        logged(need, Account(account)).or_owner()
-    };
-    call.with_any(query.mailbox.as_ref())
+    let need = if query.reads_headers() { Site } else { need };
+    logged(need, Account(account)).or_owner().with_any(query.mailbox.as_ref())
 }
 
 /// A help desk may stop a POP3 client that takes the mail away, and an account that sends spam.

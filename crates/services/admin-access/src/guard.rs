@@ -14,7 +14,8 @@ use mailstore::domain::Domain;
 use mailstore::links::HeldAddress;
 use mailstore::ports::backup::Backups;
 use mailstore::ports::{
-    AccountLists, AccountSelector, Administration, BoxStream, Export, Import, ScriptDiagnostic, SourceLogins,
+    AccountLists, AccountSelector, Administration, BoxStream, Export, Import, PasswordResets,
+    ScriptDiagnostic, SourceLogins,
 };
 use mailstore::support::{self, Attribution, Inventory, Party, clipped};
 use mailstore::undelete::DeletedMail;
@@ -32,6 +33,7 @@ pub struct Ports {
     export: Arc<dyn Export>,
     lists: Arc<dyn AccountLists>,
     backups: Arc<dyn Backups>,
+    resets: Arc<dyn PasswordResets>,
     pub(crate) sources: Arc<dyn SourceLogins>,
     pub(crate) policy: Policy,
 }
@@ -39,7 +41,9 @@ pub struct Ports {
 impl Ports {
     /// Wraps the ports, which `store` returns for each agent. `privileged` are the addresses of accounts that reach the mail of
     /// others, such as master users.
-    pub fn new<S: Administration + AccountLists + Import + Export + SourceLogins + 'static>(
+    pub fn new<
+        S: Administration + AccountLists + Import + Export + PasswordResets + SourceLogins + 'static,
+    >(
         store: impl Fn(Agent, Attribution) -> S + Send + Sync + 'static,
         backups: Arc<dyn Backups>,
         privileged: BTreeSet<Address>,
@@ -50,6 +54,7 @@ impl Ports {
             administration: Box::new(move |agent, by| Arc::new(store(agent, by))),
             import: Arc::clone(&site) as _,
             lists: Arc::clone(&site) as _,
+            resets: Arc::clone(&site) as _,
             sources: Arc::clone(&site) as _,
             export: site,
             backups,
@@ -89,6 +94,7 @@ impl Ports {
             import: Arc::clone(&self.import),
             export: Arc::clone(&self.export),
             lists: Arc::clone(&self.lists),
+            resets: Arc::clone(&self.resets),
             backups: Arc::clone(&self.backups),
             actor,
             authority,
@@ -106,6 +112,7 @@ pub struct Guard {
     pub(crate) import: Arc<dyn Import>,
     pub(crate) export: Arc<dyn Export>,
     pub(crate) lists: Arc<dyn AccountLists>,
+    pub(crate) resets: Arc<dyn PasswordResets>,
     pub(crate) backups: Arc<dyn Backups>,
     actor: Actor,
     authority: Authority,

@@ -13,7 +13,7 @@ use mailstore::domain::{DomainChange, DomainField, DomainName};
 use mailstore::forwarding::Forward;
 use mailstore::ports::ForwardingAdministration;
 use mailstore::ports::backup::Backups;
-use mailstore::ports::{AccountScope, SourceLogins, SupportAdministration};
+use mailstore::ports::{AccountScope, PasswordResets, SourceLogins, SupportAdministration};
 use mailstore::ports::{
     AccountSelector, Administration, Export, Import, ScriptAdministration, TenantAdministration,
 };
@@ -117,6 +117,17 @@ impl Directory for Storage {
             REMOVED => Err(Rejection::NoSuchAddress.into()),
             _ => Ok(()),
         }
+    }
+}
+
+#[async_trait]
+impl PasswordResets for Storage {
+    async fn check_reset(
+        &self,
+        _: &AccountSelector,
+        _: &mailstore::ports::SecretChange,
+    ) -> Result<(), StoreError> {
+        Err(REACHED)
     }
 }
 

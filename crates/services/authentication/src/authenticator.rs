@@ -54,7 +54,7 @@ pub struct Authenticator {
     pub(crate) verifiers: ExternalVerifiers,
     pub(crate) decoy: RwLock<DecoyCredentials>,
     pub(crate) guard: Arc<LoginGuard>,
-    hashers: Pool,
+    pub(crate) hashers: Pool,
     /// Where logins wait for the hashers. New passwords do not, because they are never shed.
     logins: AdmissionQueue,
     missing_scram: Notify,
@@ -169,9 +169,11 @@ impl Authenticator {
                 let own = self.store.read_account(account, tables::account).await?;
                 return Box::pin(self.provisioner.link_again(own, name)).await;
             }
+            self.check_replacement(owner, &secret).await?;
             let other = match owner {
-                SecretOwner::NewAccount => None,
-                SecretOwner::Account(account) => {
+                // Securing ends the app passwords, so their salt is not needed.
+                SecretOwner::NewAccount | SecretOwner::Secured(_) => None,
+                SecretOwner::Account(account) | SecretOwner::Reset(account) => {
                     scram_of(&self.store.read_account(account, tables::app_passwords).await?)?
                 }
                 SecretOwner::AppPassword(account) => {
@@ -189,7 +191,10 @@ impl Authenticator {
             let verifiers = self.derive(secret, other).await?;
             self.note_scram_support(&PasswordLocation::Local(verifiers.clone()));
             Ok(match owner {
-                SecretOwner::NewAccount | SecretOwner::Account(_) => verifiers.encode(),
+                SecretOwner::NewAccount
+                | SecretOwner::Account(_)
+                | SecretOwner::Reset(_)
+                | SecretOwner::Secured(_) => verifiers.encode(),
                 // The SCRAM verifier is sufficient for a long random password.
                 SecretOwner::AppPassword(_) => Verifiers { password: None, ..verifiers }.encode(),
             })

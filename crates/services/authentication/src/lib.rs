@@ -13,6 +13,7 @@ mod login_account;
 mod login_name;
 mod masters;
 mod provisioning;
+mod replacement;
 mod sessions;
 mod shared_addresses;
 mod source_login;

@@ -9,7 +9,7 @@ use mailstore::message::MessageRecord;
 use mailstore::search::{Comparator, SearchKey, SearchProgram};
 use mailstore::time::Timestamp;
 use mailstore::undelete::{DeletedMail, DeletedMessage, DeletedQuery, FoundDeleted};
-use mailstore::{AccountId, MailboxId, ModSeq, StoreError, UidSet};
+use mailstore::{AccountId, MailboxId, ModSeq, StoreError, Uid, UidSet};
 use mailstore_engine::read;
 
 use crate::candidate::Content;
@@ -29,7 +29,7 @@ impl SearchService {
         Box::pin(async move {
             let found = self.find_deleted(account, query).await?;
             Ok(DeletedMail {
-                last: self.describe_last(account, &found).await?,
+                last: self.describe_last(account, &found, query.listed_below).await?,
                 messages: found.messages.len(),
                 mailboxes: found.mailboxes,
             })
@@ -90,10 +90,13 @@ impl SearchService {
         &self,
         account: AccountId,
         found: &FoundDeleted,
+        below: Option<Uid>,
     ) -> Result<Vec<DeletedMessage>, StoreError> {
-        let earlier = found.messages.len().saturating_sub(LISTED_MESSAGES_MAX);
+        let wanted: UidSet =
+            found.messages.iter().take_while(|uid| below.is_none_or(|below| *uid < below)).collect();
+        let earlier = wanted.len().saturating_sub(LISTED_MESSAGES_MAX);
         let earlier = usize::try_from(earlier).unwrap_or(usize::MAX);
-        let last: UidSet = found.messages.iter().skip(earlier).collect();
+        let last: UidSet = wanted.iter().skip(earlier).collect();
         let records = self.store.read_messages(account, last.len(), move |rows| {
             read::messages(rows, MailboxId::DELETED, &last, usize::MAX).map_err(StoreError::from)
         });

@@ -26,7 +26,7 @@ pub fn issue(layout: &DemoLayout) -> Result<(), Failure> {
     let authority = authority.or_exit(Exit::CannotCreate, directory.display())?;
     ClusterKeys::open(&directory)?;
     for member in layout.members() {
-        let own = layout.data.private(&format!("{}/{DIRECTORY}", member.name()))?;
+        let own = layout.data.private(&format!("{}/{DIRECTORY}", member.directory_name()))?;
         copy("ca.pem", &directory, &own)?;
         issue_roles(&authority, member, &own)?;
         issue_server(&authority, member, &own)?;

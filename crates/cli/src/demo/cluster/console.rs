@@ -27,6 +27,8 @@ pub struct ClusterBanner {
     has_second_site: bool,
     pub admin_socket: Option<PathBuf>,
     pages: Pages,
+    /// The consoles of the other nodes, which still work when the first is killed.
+    other_consoles: Vec<(String, SocketAddr)>,
     authority: PathBuf,
     directory: PathBuf,
 }
@@ -53,7 +55,15 @@ impl ClusterBanner {
             }
             None => (None, Pages::default()),
         };
+        let mut other_consoles = Vec::new();
+        for node in layout.nodes.iter().skip(1) {
+            let Settings { listen, console, .. } = settings(node, arguments)?;
+            if console.enabled {
+                other_consoles.extend(listen.api.first().map(|address| (node.name(), *address)));
+            }
+        }
         Ok(Self {
+            other_consoles,
             first_proxy: first_proxy.ok_or_else(|| Failure::new(Exit::Software, "the demo has no proxy"))?,
             proxies,
             nodes: layout.nodes.len(),
@@ -100,6 +110,9 @@ impl ClusterBanner {
         }
         if self.nodes >= FAULT_TOLERANT_NODES_MIN {
             text.push_str("try: kill -9 one storage node; mutt keeps working\n");
+        }
+        for (name, address) in &self.other_consoles {
+            let _ = writeln!(text, "console on {name}: {}", banner.console_link(*address));
         }
         text + &banner.console_line()
     }

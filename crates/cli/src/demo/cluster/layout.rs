@@ -69,7 +69,7 @@ impl DemoLayout {
             None => layout.choose_addresses()?,
         };
         for member in layout.nodes.iter().chain(&layout.second_site).chain(&layout.proxies) {
-            layout.data.private(&member.name())?;
+            layout.data.private(&member.directory_name())?;
             if !member.settings_file().exists() {
                 member.write_settings(&addresses, &mut layout.ports)?;
             }

@@ -52,13 +52,21 @@ impl Member {
     /// Returns `count` processes of one kind, each with its own subdirectory of `directory`.
     pub fn list(part: ProcessKind, count: u32, directory: &Path) -> Vec<Self> {
         let count = u8::try_from(count).unwrap_or(u8::MAX);
-        let member = |number| Self { part, number, directory: directory.join(name(part, number)) };
+        let member = |number| Self { part, number, directory: directory.join(directory_name(part, number)) };
         (1..=count).map(member).collect()
     }
 
-    /// Returns the process's name, for output and for its directory.
+    /// Returns the process's name, as the commands and pages show it.
     pub fn name(&self) -> String {
-        name(self.part, self.number)
+        match self.part {
+            ProcessKind::Storage | ProcessKind::SecondSite => node_name(self.node_id()),
+            ProcessKind::Proxy => self.directory_name(),
+        }
+    }
+
+    /// Returns the last part of the process's directory.
+    pub fn directory_name(&self) -> String {
+        directory_name(self.part, self.number)
     }
 
     /// Returns the process's own loopback address.
@@ -73,11 +81,7 @@ impl Member {
 
     /// Returns the process's name in certificates.
     pub fn node(&self) -> NodeName {
-        let name = match self.part {
-            ProcessKind::Storage | ProcessKind::SecondSite => node_name(self.node_id()),
-            ProcessKind::Proxy => self.name(),
-        };
-        name.parse().expect("invariant: letters, a hyphen and a digit")
+        self.name().parse().expect("invariant: letters, a hyphen and a digit")
     }
 
     fn node_id(&self) -> u64 {
@@ -146,6 +150,7 @@ impl Member {
         let _ = write!(
             text,
             "node_id = {}\n\
+             zone = \"{}\"\n\
              {site}\
              \n\
              [console]\n\
@@ -159,6 +164,8 @@ impl Member {
              reserve_bytes = \"64MiB\"\n\
              reserve_percent = 0\n",
             self.node_id(),
+            // With a zone for each node, no group has two voters in one.
+            char::from(b'a' + self.number - 1),
             groups(nodes)
         );
         Ok(text)
@@ -209,7 +216,7 @@ impl Member {
     }
 }
 
-fn name(part: ProcessKind, number: u8) -> String {
+fn directory_name(part: ProcessKind, number: u8) -> String {
     match part {
         ProcessKind::Storage => format!("storage-{number}"),
         ProcessKind::SecondSite => format!("{SECOND_SITE}-{number}"),

@@ -83,8 +83,13 @@ pub(super) fn minority(cluster: &Diagnosis) -> Vec<Problem> {
     let found = partition(cluster).and_then(|(reached, others)| {
         let names: Vec<_> = reached.iter().map(|node| cluster.state.name(*node)).collect();
         let verb = if names.len() == 1 { "reaches" } else { "reach" };
-        let text = format!("{} {verb} no majority of the storage nodes: ask another node", names.join(" and "));
-        let advice = "This view may be wrong. If another node says that mail is served, restart nothing, and repair the network. \
+        let users = match cluster.unavailable_percent() {
+            Some(0) => "all users still have mail".to_owned(),
+            Some(share @ ..100) => format!("about {share} % of the users have no mail, unless the others still run"),
+            _ => "users have no mail, unless the others still run".to_owned(),
+        };
+        let text = format!("{} {verb} no majority of the storage nodes: {users}", names.join(" and "));
+        let advice = "This view may be wrong, so ask another node. If that says that mail is served, restart nothing, and repair the network. \
             Follow the advice below only if no other node answers.";
         Some(Problem::new(Check::Nodes, &text, cluster.node_process(*others.first()?).run(advice, "doctor")))
     });

@@ -11,7 +11,7 @@ use super::isolation::{foreign, locked_out};
 use crate::fix::{Fix, word};
 use crate::format_groups;
 use crate::problem::{Check, Problem};
-use crate::verdict::Diagnosis;
+use crate::verdict::{CheckState, Diagnosis};
 use crate::wording::span;
 
 pub(super) fn below_floor(cluster: &Diagnosis) -> Vec<Problem> {
@@ -149,7 +149,9 @@ fn recovery_advice(cluster: &Diagnosis) -> String {
     let state = &cluster.state;
     let survivors = state.topology.nodes.keys().filter(|node| state.is_reachable(**node));
     let survivors = survivors.map(|node| word(&state.name(*node))).collect::<Vec<_>>().join(", ");
-    let remedy = crate::remedy(&state.topology, |node| state.is_reachable(node)).advice;
+    let has_backup = cluster.check_state(Check::Backups) != CheckState::Unused;
+    let remedy =
+        crate::recovery::remedy_given(&state.topology, has_backup, |node| state.is_reachable(node)).advice;
     format!("Keep the data of {survivors}. Only if that of the others is permanently lost, {remedy}")
 }
 

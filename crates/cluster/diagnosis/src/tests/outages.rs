@@ -16,6 +16,8 @@ fn lost_quorum_names_the_survivor_and_the_page() {
     let advice = &problem.expect("a finding").fix.advice;
     assert!(advice.contains("Keep the data of node-3"), "{advice}");
     assert!(advice.contains("Something is lost"), "{advice}");
+    assert!(!advice.contains("backup"), "none is set up: {advice}");
+    assert!(lost.problems[0].text.contains("users have no mail"), "{}", lost.problems[0].text);
 }
 
 #[test]

@@ -244,6 +244,7 @@ async fn deleted_mail_queries_round_trip() {
     let client = &served.client;
     let query = DeletedQuery {
         includes_old_drafts: true,
+        listed_below: mailstore::Uid::new(9),
         uid: mailstore::Uid::new(7),
         mailbox: Some(name("a/b")),
         since: Some(PointInTime::Ago(Duration::from_secs(7200))),

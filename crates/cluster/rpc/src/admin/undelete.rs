@@ -8,7 +8,7 @@ use crate::generated::admin as proto;
 use crate::wire::{Millis, Required, Wire};
 
 messages! {
-    DeletedQuery => DeletedQuery { mailbox, since, before, sender, subject, includes_old_drafts, uid };
+    DeletedQuery => DeletedQuery { mailbox, since, before, sender, subject, includes_old_drafts, uid, listed_below };
     DeletedMail => DeletedMail { mailboxes, messages, last };
     DeletedMailbox => DeletedMailbox { id, name, deleted, messages };
     DeletedMessage => DeletedMessage { uid, mailbox, deleted, size => size_bytes, sender, subject };

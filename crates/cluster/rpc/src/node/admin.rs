@@ -151,20 +151,24 @@ wrappers! {
 impl Wire<proto::EncodedRequest> for (SecretOwner, SecretChange) {
     fn to_wire(&self) -> proto::EncodedRequest {
         let (owner, secret) = self;
-        let (account, app_password) = &match *owner {
-            SecretOwner::NewAccount => (None, false),
-            SecretOwner::Account(account) => (Some(account), false),
-            SecretOwner::AppPassword(account) => (Some(account), true),
+        let (account, app_password, resets, secures) = &match *owner {
+            SecretOwner::NewAccount => (None, false, false, false),
+            SecretOwner::Account(account) => (Some(account), false, false, false),
+            SecretOwner::AppPassword(account) => (Some(account), true, false, false),
+            SecretOwner::Reset(account) => (Some(account), false, true, false),
+            SecretOwner::Secured(account) => (Some(account), false, false, true),
         };
-        encode!(EncodedRequest { account, app_password, secret => encoded })
+        encode!(EncodedRequest { account, app_password, resets, secures, secret => encoded })
     }
 
     fn from_wire(wire: proto::EncodedRequest) -> Result<Self, DecodeError> {
-        decode!(wire => EncodedRequest { account, app_password, secret => encoded });
-        let owner = match (account, app_password) {
-            (None, _) => SecretOwner::NewAccount,
-            (Some(account), false) => SecretOwner::Account(account),
-            (Some(account), true) => SecretOwner::AppPassword(account),
+        decode!(wire => EncodedRequest { account, app_password, resets, secures, secret => encoded });
+        let owner = match (account, app_password, resets, secures) {
+            (None, ..) => SecretOwner::NewAccount,
+            (Some(account), true, _, _) => SecretOwner::AppPassword(account),
+            (Some(account), false, true, _) => SecretOwner::Reset(account),
+            (Some(account), false, false, true) => SecretOwner::Secured(account),
+            (Some(account), false, false, false) => SecretOwner::Account(account),
         };
         Ok((owner, secret))
     }

@@ -78,6 +78,7 @@ causes! {
         InvalidCursor = "invalid_cursor", "`after` is not the `next` of a page";
         HistoryOff = "history_off", "the history is switched off (`history.retention`)";
         PasswordNeeded = "password_needed", "securing this account needs a new password";
+        SamePassword = "same_password", "the new password is the same as the current one";
         SecuredLater = "secured_later",
             "the account was secured later, and cannot be recreated as it was; restore it --to an existing account";
         UntrustedScript = "untrusted_script",

@@ -66,6 +66,10 @@ pub enum SecretOwner {
     Account(AccountId),
     /// A new app password of an account.
     AppPassword(AccountId),
+    /// Like [`Account`](Self::Account), but the current password is refused.
+    Reset(AccountId),
+    /// An account that is being secured. Its current password is refused, unless securing has just set it.
+    Secured(AccountId),
 }
 
 port! {

@@ -43,7 +43,7 @@ port! {
         /// Sets the password, ends all sessions and disables the inventory, in one step. Returns what it disabled.
         ///
         /// # Errors
-        /// [`StoreError::Refused`] if the account needs a password and none is given, or as
+        /// [`StoreError::Refused`] if the account needs a password and none or the current one is given, or as
         /// [`account_set_secret`](super::Administration::account_set_secret).
         async fn account_secure(&self, account: &AccountSelector, secret: Option<SecretChange>) -> Result<Inventory, StoreError>;
 
@@ -176,4 +176,11 @@ pub trait SourceLogins: Send + Sync {
         client: IpAddr,
         login_name: Option<Address>,
     ) -> Result<SourceLogin, StoreError>;
+}
+
+/// Checks the passwords with which staff replace one that somebody else may know.
+#[async_trait::async_trait]
+pub trait PasswordResets: Send + Sync {
+    /// Fails with [`Refusal::SamePassword`](crate::Refusal::SamePassword) if `secret` is the account's current password.
+    async fn check_reset(&self, account: &AccountSelector, secret: &SecretChange) -> Result<(), StoreError>;
 }

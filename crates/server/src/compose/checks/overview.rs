@@ -1,5 +1,7 @@
 //! Turns a diagnosis into the overview of the console's home page. A figure that any leader leaves out is unknown, not smaller.
 
+use std::net::SocketAddr;
+
 use admin_http::overview::{
     BackupOverview, ClusterOverview, Finding, GroupSplit, NodeOverview, ReplicaMove, SecondSite,
 };
@@ -64,9 +66,25 @@ fn nodes(cluster: &Diagnosis) -> Vec<NodeOverview> {
             replicas: state.topology.replicas_on(id).count(),
             used_percent: shares.map(|shares| shares.used(id).as_percent()),
             free_bytes: cluster.report_of(id).and_then(|report| report.disk_free_bytes),
+            console_url: cluster.report_of(id).and_then(|report| console_url(&node.address, report)),
         }
     });
     nodes.collect()
+}
+
+/// Returns the URL of the console of the node that its peers reach at `address`. A browser cannot reach a single pod.
+fn console_url(address: &str, report: &ProcessReport) -> Option<String> {
+    let listener: SocketAddr = report.console_listener.as_deref()?.parse().ok()?;
+    let (host, _) = address.rsplit_once(':')?;
+    let is_local = address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_loopback());
+    if report.pod.is_some() || (listener.ip().is_loopback() && !is_local) {
+        return None;
+    }
+    Some(if listener.ip().is_unspecified() {
+        format!("https://{host}:{}/console", listener.port())
+    } else {
+        format!("https://{listener}/console")
+    })
 }
 
 fn condition(state: &ClusterState, id: NodeId, node: &Node) -> &'static str {
@@ -123,4 +141,25 @@ fn second_site(state: &ClusterState) -> Option<SecondSite> {
         name: state.topology.sites.standby.clone()?,
         lag_seconds: point.map(|point| point.age().as_secs()),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn link_leads_to_the_other_machine() {
+        let url = |address, listener: &str| {
+            console_url(
+                address,
+                &ProcessReport { console_listener: Some(listener.to_owned()), ..ProcessReport::default() },
+            )
+        };
+        assert_eq!(url("b.example:7700", "[::]:8443").as_deref(), Some("https://b.example:8443/console"));
+        assert_eq!(
+            url("127.0.0.12:7700", "127.0.0.12:8443").as_deref(),
+            Some("https://127.0.0.12:8443/console")
+        );
+        assert_eq!(url("b.example:7700", "127.0.0.1:8443"), None);
+    }
 }

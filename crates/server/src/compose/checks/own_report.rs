@@ -71,6 +71,11 @@ impl OwnReport {
             pod: host::pod(),
             namespace: host::namespace(),
             settings_file: restart.launch.settings_file.as_ref().map(|file| file.display().to_string()),
+            console_listener: if settings.console.enabled {
+                settings.listen.api.first().map(ToString::to_string)
+            } else {
+                None
+            },
             settings: settings.redacted(),
             version: context.version.to_owned(),
             roles: settings.server.roles.iter().map(|role| role.word().to_owned()).collect(),

@@ -30,7 +30,9 @@ impl Inbound {
             }
             _ if self.outbox.has_smarthost() => false,
             ForwardingCommand::SetForward(forward) => self.has_external(&forward.targets).await?,
-            ForwardingCommand::SetVacation(vacation) => vacation.is_some(),
+            ForwardingCommand::SetVacation(vacation) => {
+                vacation.as_ref().is_some_and(|vacation| !vacation.has_ended(self.store.steady_now()))
+            }
             ForwardingCommand::SwapVacation(swap) => swap.new.enabled.is_some(),
             ForwardingCommand::MakeTeam { creates, targets, is_from_source } => {
                 creates.is_some() && !is_from_source && self.has_external(targets).await?

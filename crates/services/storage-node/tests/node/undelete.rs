@@ -84,6 +84,8 @@ async fn deleted_mail_is_searchable_by_metadata() {
     assert_eq!(all.last[0].mailbox, Some(name("INBOX")));
     assert_eq!(all.last[2].mailbox, Some(name("Sent")));
     assert!(all.last[0].sender.contains("ada@example.org"));
+    let page = find(&world, &DeletedQuery { listed_below: all.last[2].uid, ..DeletedQuery::default() }).await;
+    assert_eq!((page.messages, &page.last[..]), (3, &all.last[..2]));
     assert_eq!(subjects(&world, with_subject("BILL")).await, ["bill"]);
     assert_eq!(subjects(&world, since(HOUR)).await, ["letter"]);
     let mailbox = Some(name("INBOX"));

@@ -9,13 +9,15 @@ use mailstore::ports::{AccountScope, AccountSelector, SecretChange, SupportAdmin
 use mailstore::support::{HistoryQuery, MailSelection, RemovalRequest};
 use topology::Topology;
 
-use crate::fixture::PASSWORD;
 use crate::pace::Pace;
 use crate::random::Random;
 use crate::world::World;
 
 const REMOVAL: &str = "ticket";
 const CALLS: usize = 20;
+
+/// The password of all accounts, which must go on working. Securing would refuse it as plain text.
+const PASSWORD_HASH: &str = "{SSHA256}n+NyCAC8BTzorAU7AQEsEfh4qDAh0HpRtPLX0dsQdApzYWx0";
 
 /// Returns a router that knows the feature level, as that of a storage node does.
 pub(super) fn router(world: &World) -> AccountRouter {
@@ -35,7 +37,7 @@ pub(super) async fn work(router: AccountRouter, members: Vec<Address>, mut rando
             0..4 => remove(&router, account).await,
             4 | 5 => undo(&router, &AccountScope::Account(account)).await,
             6 => router
-                .account_secure(&account, Some(SecretChange::password(PASSWORD.to_owned())))
+                .account_secure(&account, Some(SecretChange::Hash(PASSWORD_HASH.to_owned())))
                 .await
                 .map(drop),
             _ => router.account_history(&account, &HistoryQuery::default()).await.map(drop),

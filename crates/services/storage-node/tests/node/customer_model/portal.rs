@@ -17,7 +17,7 @@ use mailstore::support::{HistoryQuery, MailSelection, RemovalRequest};
 
 use super::{Broken, Call, Model};
 use crate::domains::domain;
-use crate::support::{PASSWORD, address};
+use crate::support::address;
 use crate::teams::targets;
 
 impl Model {
@@ -97,7 +97,9 @@ impl Model {
                 self.require(call.customer.is_none(), Broken::EscapedTheSite);
             }
             _ => {
-                guard.account_secure(account, Some(SecretChange::password(PASSWORD.to_owned()))).await?;
+                // It is the password of all accounts, which securing would refuse as plain text.
+                let hash = "{SSHA256}n+NyCAC8BTzorAU7AQEsEfh4qDAh0HpRtPLX0dsQdApzYWx0";
+                guard.account_secure(account, Some(SecretChange::Hash(hash.to_owned()))).await?;
                 self.accounts.entry(call.account).or_default().has_temporary_password = call.is_help_desk;
             }
         }

@@ -1,11 +1,18 @@
 //! Access that outlives a password: its notices, and securing an account that has no password.
 
+use std::time::Duration;
+
 use admin_access::Authority;
 use mailstore::account::Credentials;
+use mailstore::border::BorderError;
 use mailstore::command::AccountCommand;
 use mailstore::forwarding::Forward;
 use mailstore::login::{AppPasswordName, Protocols};
-use mailstore::ports::{AccountSelector, Administration, ForwardingAdministration, SupportAdministration};
+use mailstore::ports::{
+    AccountSelector, Administration, ForwardingAdministration, SecretChange, SupportAdministration,
+};
+use mailstore::undelete::DeletedQuery;
+use mailstore::{Refusal, StoreError};
 use simulation::log_in;
 use topology::AdminRole;
 
@@ -59,4 +66,38 @@ async fn account_without_a_password_is_secured_without_getting_one() {
     assert!(log_in(&site.router, ANNA, &app).await.expect("an answer").is_err());
     let inventory = desk.account_inventory(&anna).await.expect("an inventory");
     assert!(inventory.has_no_password && inventory.secured.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn stolen_password_is_not_replaced_with_itself() {
+    let (site, _) = site(3, 1).await;
+    let (desk, anna) = (site.admin(AdminRole::HelpDesk, &[]), by_address(ANNA));
+    let secure = async |secret| desk.account_secure(&anna, Some(secret)).await.map(drop);
+    let (stolen, new) = (SecretChange::password(PASSWORD), SecretChange::password("another long password"));
+    let refused = Err(StoreError::from(Refusal::SamePassword));
+    assert_eq!(secure(stolen.clone()).await, refused);
+    assert_eq!(secure(SecretChange::Hash(format!("{{PLAIN}}{PASSWORD}"))).await, refused);
+    assert_eq!(desk.account_reset_secret(&anna, stolen.clone()).await, refused);
+    assert_eq!(desk.account_set_secret(&anna, stolen).await, Ok(()));
+
+    assert_eq!(secure(new.clone()).await, Ok(()));
+    assert_eq!(secure(new.clone()).await, Ok(()), "a repetition");
+    assert_eq!(desk.account_reset_secret(&anna, new.clone()).await, refused);
+    tokio::time::advance(Duration::from_hours(2)).await;
+    assert_eq!(secure(new).await, refused, "it may have been stolen since");
+}
+
+#[tokio::test(start_paused = true)]
+async fn owner_searches_deleted_mail_unless_the_help_desk_knows_the_password() {
+    let (site, _) = site(4, 1).await;
+    let id = site.router.select(&by_address(ANNA)).await.expect("an account");
+    let (owner, anna) = (site.guard(Authority::Owner(id)), AccountSelector::Id(id));
+    let query = DeletedQuery { subject: Some("salary".to_owned()), ..DeletedQuery::default() };
+    assert_eq!(owner.deleted_list(&anna, &query).await.map(drop), Ok(()));
+
+    let desk = site.admin(AdminRole::HelpDesk, &[]);
+    desk.account_reset_secret(&anna, SecretChange::password("a temporary one")).await.expect("reset");
+    let refused = Err(StoreError::from(BorderError::TemporaryPassword));
+    assert_eq!(owner.deleted_list(&anna, &query).await.map(drop), refused);
+    assert_eq!(owner.deleted_restore(&anna, &query).await.map(drop), refused);
 }
