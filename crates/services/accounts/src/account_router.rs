@@ -2,6 +2,7 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use mailstore::account::QuotaLimits;
@@ -33,6 +34,8 @@ pub struct AccountRouter {
     /// The person behind the agent, for the history.
     pub(crate) cause: Option<Arc<Attribution>>,
     pub(crate) is_restoring: bool,
+    /// Whether the cluster is known not to be [empty](Self::is_empty).
+    pub(crate) is_in_use: Arc<AtomicBool>,
 }
 
 #[derive(Clone)]
@@ -47,7 +50,14 @@ impl AccountRouter {
     #[must_use]
     pub fn new(router: Router, defaults: AccountDefaults) -> Self {
         let rules = SiteRules { defaults, delimiters: Delimiters::default(), master_separator: None };
-        Self { router, rules: Arc::new(rules), agent: Agent::default(), cause: None, is_restoring: false }
+        Self {
+            router,
+            rules: Arc::new(rules),
+            agent: Agent::default(),
+            cause: None,
+            is_restoring: false,
+            is_in_use: Arc::default(),
+        }
     }
 
     /// Sets the recipient delimiters.

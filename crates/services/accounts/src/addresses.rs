@@ -123,6 +123,9 @@ impl AccountRouter {
         for address in addresses_of(info).map(|(address, _)| address).chain(&info.unsettled_address) {
             self.release_address(address, info.account.id).await?;
         }
+        for (address, _) in addresses_of(info) {
+            self.note_lost_address(address).await;
+        }
         Ok(())
     }
 

@@ -31,7 +31,9 @@ impl AccountRouter {
                 let remove = AccountCommand::RemoveAlias(address.clone());
                 self.propose_account(record.account, remove).await?;
                 // It may have become the primary address in the meantime, or an alias again.
-                return self.reconcile(&record).await;
+                self.reconcile(&record).await?;
+                self.note_lost_address(&address).await;
+                return Ok(());
             }
         }
         Err(Rejection::NoSuchAddress.into())

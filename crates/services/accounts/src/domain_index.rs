@@ -296,7 +296,8 @@ impl AccountRouter {
         self.reconcile_domains(vec![domain.clone()], false).await
     }
 
-    /// Like [`reconcile_domain`](Self::reconcile_domain), for several. With `has_links`, it also drops their stale links.
+    /// Like [`reconcile_domain`](Self::reconcile_domain), for several. With `has_links`, it also drops their stale links, and
+    /// lets those lapse that are unused.
     ///
     /// # Errors
     /// The first error, after all accounts have been checked whose groups are available.
@@ -310,6 +311,9 @@ impl AccountRouter {
         if has_links && !scan.has_skipped() {
             for domain in &domains {
                 scan.note(self.drop_stale_links(&domain.name).await)?;
+                if domain.may_lapse() {
+                    scan.note(Box::pin(self.lapse_if_unused(&domain.name)).await)?;
+                }
             }
         }
         scan.finish()

@@ -1,14 +1,15 @@
 //! Only an administrator's act makes a domain [hosted](Hosting). Otherwise one user of a large provider could make the site refuse
-//! everybody's mail to it.
+//! everybody's mail to it. For the same reason, a domain that is hosted only because of its accounts lapses with its last address.
 
 use futures::TryStreamExt;
 use mailstore::address::Address;
 use mailstore::border::Agent;
 use mailstore::domain::{
-    DomainChange, DomainCommand, DomainError, DomainField, DomainName, DomainSettings, Hosting,
+    Domain, DomainChange, DomainCommand, DomainError, DomainField, DomainName, DomainSettings, Hosting,
 };
 use mailstore::links::LinkKind;
 use mailstore::{Rejection, StoreError};
+use topology::FeatureLevel;
 
 use crate::AccountRouter;
 
@@ -17,7 +18,7 @@ impl AccountRouter {
     pub(crate) async fn note_domain(&self, name: Option<DomainName>) -> Result<(), StoreError> {
         let Some(name) = name else { return Ok(()) };
         let found = self.look_up_domain(&name).await?;
-        if !found.is_complete || found.domain.is_some() {
+        if !found.is_complete || found.domain.is_some_and(|domain| !domain.has_lapsed()) {
             return Ok(());
         }
         tracing::info!(domain = %name, "creating a domain that no administrator has added; it is not hosted");
@@ -38,8 +39,51 @@ impl AccountRouter {
         if self.agent != Agent::Site {
             self.check_no_foreign_aliases(&domain.name).await?;
         }
-        let change = hosting_change(&domain.name, Hosting::On);
-        Box::pin(self.propose_domain(&domain.name, DomainCommand::Configure(change))).await
+        let claim = if self.has_lapsing_domains() {
+            DomainCommand::Claim
+        } else {
+            DomainCommand::Configure(hosting_change(&domain.name, Hosting::On))
+        };
+        Box::pin(self.propose_domain(&domain.name, claim)).await
+    }
+
+    fn has_lapsing_domains(&self) -> bool {
+        let known = self.topology().and_then(|access| access.known().get());
+        known.is_some_and(|known| known.feature_level >= FeatureLevel::LAPSING_DOMAINS)
+    }
+
+    /// Ends the hosting of a domain that has lost an address, if nothing else keeps it. A failure is left to the daily scan.
+    pub(crate) async fn note_lost_address(&self, address: &Address) {
+        if let Some(name) = DomainName::of(address)
+            && let Err(error) = Box::pin(self.lapse_if_unused(&name)).await
+        {
+            tracing::info!(domain = %name, %error, "failed to check whether a domain is still in use; the daily scan retries");
+        }
+    }
+
+    /// Ends the hosting of a domain that nobody has configured, and in which nobody has an address.
+    pub(crate) async fn lapse_if_unused(&self, name: &DomainName) -> Result<(), StoreError> {
+        let is_awaited = self.deferral().check_domain(name).is_err();
+        if is_awaited || !self.has_lapsing_domains() || self.has_default_backend() {
+            return Ok(());
+        }
+        let found = self.look_up_domain(name).await?;
+        let knows_all_users =
+            found.lacks_identity_source && found.is_complete && found.has_links && !found.is_unconfirmed;
+        if !knows_all_users || !found.domain.as_ref().is_some_and(Domain::may_lapse) {
+            return Ok(());
+        }
+        for kind in [LinkKind::Alias, LinkKind::Removed] {
+            if self.list_links(name, kind, None).await?.try_next().await?.is_some() {
+                return Ok(());
+            }
+        }
+        if self.all_domains().await?.iter().any(|other| other.settings.alias_of.as_ref() == Some(name)) {
+            return Ok(());
+        }
+        self.propose_domain(name, DomainCommand::Lapse).await?;
+        tracing::info!(domain = %name, "no longer hosting a domain that nobody has configured, because its last address is gone");
+        Ok(())
     }
 
     /// Fails if an account of another domain has an alias or the catch-all in this one.

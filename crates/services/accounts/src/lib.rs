@@ -17,6 +17,7 @@ mod creation;
 mod delivery;
 mod domain_index;
 mod domain_links;
+mod empty_cluster;
 mod export;
 mod forwarding_administration;
 mod hosting;

@@ -72,9 +72,11 @@ impl AccountRouter {
                 let readings = sent.readings(self.delimiters()).into_iter();
                 let awaited = deferral.check_addresses(readings.flat_map(|reading| reading.spellings()));
                 match (awaited, purpose) {
-                    (Ok(()), Purpose::Delivery(_) | Purpose::Routing) => {
-                        self.check_confirmed(sent.catch_all()).await
+                    (Ok(()), Purpose::Delivery(_)) => {
+                        self.check_confirmed(sent.catch_all()).await.map_err(temporary)?;
+                        self.check_not_empty(sent.catch_all()).await
                     }
+                    (Ok(()), Purpose::Routing) => self.check_confirmed(sent.catch_all()).await,
                     (awaited, _) => awaited,
                 }
             }

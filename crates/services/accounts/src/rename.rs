@@ -43,7 +43,9 @@ impl AccountRouter {
             Box::pin(self.settle(account, former)).await?;
         }
         // It was admitted with the quota that it had before, or is still listed under its old address.
-        Box::pin(self.settle_index_entry(account, &address)).await
+        Box::pin(self.settle_index_entry(account, &address)).await?;
+        self.note_lost_address(old).await;
+        Ok(())
     }
 
     async fn change_address_recorded(&self, before: &AccountInfo, to: &Address) -> Result<(), StoreError> {

@@ -243,6 +243,20 @@ impl AccountRouter {
 
     /// Gives a target its current address and binding, and returns whom it leads to.
     async fn update_target(&self, owner: &Account, target: &mut Target) -> Result<Holder, StoreError> {
+        let holder = Box::pin(self.follow_binding(owner, target)).await?;
+        let was_here = matches!(target.binding, Binding::Account { .. } | Binding::Pending);
+        // The domain was hosted by mistake, so the address has always meant its user on another server.
+        if was_here
+            && matches!(holder, Holder::Nobody)
+            && self.domain_of(&target.address).await?.is_some_and(|domain| domain.has_lapsed())
+        {
+            target.binding = Binding::Elsewhere;
+            return Ok(Holder::Elsewhere);
+        }
+        Ok(holder)
+    }
+
+    async fn follow_binding(&self, owner: &Account, target: &mut Target) -> Result<Holder, StoreError> {
         let is_unbound = match target.binding {
             Binding::Account { id, .. } => return self.follow_account(id, target).await,
             Binding::Orphaned | Binding::Lapsed => return Ok(Holder::Nobody),
