@@ -14,6 +14,7 @@ use serde_json::json;
 
 use self::row::{Outcome, Row};
 use super::account::PasswordWarning;
+use super::domain::UnhostedDomains;
 use super::read;
 use crate::account_file::{self, FileOptions, Line};
 use crate::arguments::size::parse_size;
@@ -99,7 +100,13 @@ pub(super) async fn add(
         writeln!(console.errors, "facteur: ignoring columns: {}", file.ignored_columns.join(", "))?;
     }
     let mut count = Totals::default();
+    let accounts = file.lines.iter().filter_map(|line| line.account.as_ref().ok());
+    let addresses: Vec<_> = accounts.map(|account| &account.address).collect();
+    let unhosted = UnhostedDomains::of(&addresses, service).await;
     let added = add_all(file.lines, limits, &mut count, service, console).await;
+    if added.is_ok() {
+        unhosted.report(service, console).await;
+    }
     // Report partial results even after a failure.
     print(&mut count, format, console)?;
     added?;

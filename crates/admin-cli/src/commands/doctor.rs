@@ -88,14 +88,14 @@ pub(crate) async fn run(
         if let Some(tiers) = diagnosis.tier_summary() {
             writeln!(console.output, "{tiers}")?;
         }
+        for advice in diagnosis.advice() {
+            write_finding("ADVICE", &advice, console)?;
+        }
         if problems.is_empty() {
             writeln!(console.output, "{}", diagnosis.verdict())?;
         }
         for problem in problems {
             write_problem(problem, console)?;
-        }
-        for advice in diagnosis.advice() {
-            write_finding("ADVICE", &advice, console)?;
         }
     }
     console.output.flush()?;

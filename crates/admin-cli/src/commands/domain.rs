@@ -1,5 +1,6 @@
 //! `facteur domain`.
 
+mod hosting;
 mod settings;
 mod usage;
 
@@ -20,6 +21,7 @@ use crate::error::CliError;
 use crate::output::list::list_all;
 use crate::output::table::{Align, Column, write_fields};
 use crate::output::{Format, confirm, json};
+pub(crate) use hosting::UnhostedDomains;
 use settings::SettingArguments;
 
 /// Subcommands of `domain`.

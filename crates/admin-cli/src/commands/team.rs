@@ -145,7 +145,10 @@ pub(crate) async fn run(
 ) -> Result<(), CliError> {
     let sentence = match command {
         TeamCommand::Add { address, targets } => {
-            let team = AccountSelector::Id(service.team_add(address.clone(), targets.read(console)?).await?);
+            let targets = targets.read(console)?;
+            let unhosted = domain::UnhostedDomains::of(&[address], service).await;
+            let team = AccountSelector::Id(service.team_add(address.clone(), targets).await?);
+            unhosted.report(service, console).await;
             format!("Added the team address {address}.{}", pending_note(&team, service).await)
         }
         TeamCommand::List { domain } => {

@@ -1951,6 +1951,9 @@ pub struct ProcessReport {
     /// Its memory budget; 0 from an earlier version.
     #[prost(uint64, tag = "33")]
     pub memory_budget_bytes: u64,
+    /// Whether a storage node finds no account and no domain, so that the cluster defers all mail.
+    #[prost(bool, tag = "60")]
+    pub is_cluster_empty: bool,
     /// The address on which a storage node serves the console.
     #[prost(string, optional, tag = "50")]
     pub console_listener: ::core::option::Option<::prost::alloc::string::String>,

@@ -94,6 +94,8 @@ pub struct ProcessReport {
     pub scrub: Option<ScrubReport>,
     /// The process's memory budget; 0 if not reported.
     pub memory_budget_bytes: u64,
+    /// Whether a storage node finds no account and no domain, so that the cluster defers all mail.
+    pub is_cluster_empty: bool,
 }
 
 /// How far a node's scrub of the message bodies is.
@@ -249,7 +251,7 @@ messages! {
         console_listener,
         foreign_callers, waits, orphaned_targets, namespace, clock_offset_seconds, broken_links, rejected_certificate, queued_mail,
         failing_jobs, full_directory, keeps_old_tables, sled_table_bytes,
-        teams_with_mail, blocked_senders, saved_groups, unsaved_groups, scrub, memory_budget_bytes,
+        teams_with_mail, blocked_senders, saved_groups, unsaved_groups, scrub, memory_budget_bytes, is_cluster_empty,
     };
     ScrubReport => ScrubReport { verified_bytes, remaining_bytes, finished_seconds };
     FailingJob => FailingJob { name, failing_for => failing_seconds as Seconds, error };

@@ -23,6 +23,8 @@ use crate::node::Node;
 
 /// Maximum number of index entries in one response.
 const MEMBERS_MAX: u32 = 4_096;
+/// The doctor must also answer while a group has no leader.
+const EMPTY_CHECK_TIME_MAX: Duration = Duration::from_secs(1);
 /// Pause between the searches for domains whose change of policy was interrupted.
 const PENDING_POLICY_PAUSE: Duration = Duration::from_mins(10);
 const PENDING_POLICIES: Schedule = Schedule::new(JobName::DomainPolicies, EARLY_RETRY, PENDING_POLICY_PAUSE)
@@ -122,6 +124,12 @@ impl NodeTenants for Node {
 }
 
 impl Node {
+    /// Returns whether the cluster defers all mail because it has no account and no domain; `false` if that takes long to find out.
+    pub async fn is_cluster_empty(&self) -> bool {
+        let check = async { self.store.router()?.is_empty(None).await };
+        matches!(tokio::time::timeout(EMPTY_CHECK_TIME_MAX, Box::pin(check)).await, Ok(Ok(true)))
+    }
+
     pub(crate) fn has_domain_index(&self) -> bool {
         self.store.replication().known_topology().is_none_or(|known| known.has_domain_index)
     }

@@ -1,4 +1,4 @@
-//! Leftovers of removed domains and accounts.
+//! Domains and accounts: the lack of any, and the leftovers of removed ones.
 
 use std::collections::BTreeSet;
 
@@ -8,6 +8,16 @@ use crate::verdict::Diagnosis;
 
 /// Number of domains that a problem names.
 const NAMED_MAX: usize = 20;
+
+/// A new cluster looks the same as one that has lost its volume, so this is advice and no problem.
+pub(super) fn empty_cluster(cluster: &Diagnosis) -> Option<Problem> {
+    cluster.running().find(|report| report.is_cluster_empty)?;
+    let text =
+        "there is no account and no domain yet, so mail for every recipient is deferred instead of bounced";
+    let advice = "If this server has had accounts, it runs on the wrong volume or data directory: stop it, and start it with the \
+                  right one. Otherwise add the first account.";
+    Some(Problem::new(Check::Nodes, text, Fix::new(advice, "facteur account add ADDRESS")))
+}
 
 pub(super) fn leftovers(cluster: &Diagnosis) -> Vec<Problem> {
     let reported = cluster.processes.iter().flat_map(|process| &process.leftover_domains);

@@ -19,15 +19,15 @@ impl Diagnosis {
     /// Returns the changes that are advisable although nothing is wrong. They do not affect the verdict.
     #[must_use]
     pub fn advice(&self) -> Vec<Problem> {
-        let advice = self.running().filter_map(|report| {
+        let engines = self.running().filter_map(|report| {
             let (text, remedy) = sled_drawback(report)?;
-            let mut fix = Process::from(report).restart(remedy);
-            if let Some(workstation) = Workstation::of(self) {
-                workstation.adapt(&mut fix);
-            }
-            Some(Problem::new(Check::Restart, &text, fix))
+            Some(Problem::new(Check::Restart, &text, Process::from(report).restart(remedy)))
         });
-        advice.collect()
+        let mut advice: Vec<_> = super::domains::empty_cluster(self).into_iter().chain(engines).collect();
+        if let Some(workstation) = Workstation::of(self) {
+            advice.iter_mut().for_each(|advice| workstation.adapt(&mut advice.fix));
+        }
+        advice
     }
 }
 

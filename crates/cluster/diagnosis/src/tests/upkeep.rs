@@ -79,6 +79,15 @@ fn garbage_and_scrub_are_shown_without_being_problems() {
 }
 
 #[test]
+fn empty_cluster_is_explained_once_without_failing() {
+    let diagnosis =
+        after(|_, processes| processes.iter_mut().for_each(|process| process.is_cluster_empty = true));
+    assert_eq!(diagnosis.verdict(), "All is well.");
+    let [advice] = &diagnosis.advice()[..] else { panic!("not one finding") };
+    assert!(advice.text.contains("deferred instead of bounced"), "{}", advice.text);
+}
+
+#[test]
 fn large_tables_of_sled_are_advised_against_without_failing() {
     for (table_mebibytes, budget_mebibytes, expected) in [
         (None, 288, None),

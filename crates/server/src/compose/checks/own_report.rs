@@ -143,7 +143,14 @@ impl OwnReport {
 
     /// Returns the report, with probes that are at most `age_max` old.
     pub(super) async fn report(&self, age_max: Duration) -> ProcessReport {
-        let mut services = self.services(age_max).await;
+        let is_cluster_empty = async {
+            match &self.node {
+                Some(node) => node.is_cluster_empty().await,
+                None => false,
+            }
+        };
+        let (mut services, is_cluster_empty) =
+            futures::future::join(self.services(age_max), is_cluster_empty).await;
         services.extend(
             self.node.as_ref().and_then(|node| node.webhooks().health()).as_ref().map(webhook::report),
         );
@@ -160,6 +167,7 @@ impl OwnReport {
         ProcessReport {
             services,
             sled_table_bytes,
+            is_cluster_empty,
             disk_free_bytes: space.map(|space| space.free_bytes),
             full_directory: full.map(path_of),
             scrub: self.scrub_report(),
