@@ -64,7 +64,7 @@ fn client_loses_no_mail_across_cutover_and_rollback() {
     let password = format!("{PASSWORD}\n");
     administer(&server, &["account", "passwd", alice, "--password-stdin"], &password);
     let mut session = Imap::login(access);
-    administer(&server, &["account", "cutover", alice], "");
+    administer(&server, &["account", "cutover", alice, "--force"], "");
     wait::until("the end of the session", || session.run("NOOP").is_err().then_some(()));
     deliver(&server, &[alice, bob], "Three");
     fetch(&["One", "Two", "Three"]);

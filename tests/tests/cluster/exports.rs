@@ -95,7 +95,9 @@ fn export_has_everything_and_changes_nothing() {
     let key = Program::new(binary::path()).arguments(["encryption", "key"]).succeed();
     let keys = format!("{:?}", scratch.file("keys", key));
     drop(scratch.folder("old"));
-    let options = to_directory(queueing(&smarthost), &scratch).set("encryption", "keys_file", &keys);
+    let options = to_directory(queueing(&smarthost), &scratch)
+        .set("encryption", "keys_file", &keys)
+        .set("backup", "key_file", &keys);
     let server = Server::start_with(options);
     let mut client = Imap::login(server.access());
     let messages = ["deleted", "old"].map(|subject| mail::incompressible_message(subject, 100_000));

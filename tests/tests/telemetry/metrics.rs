@@ -84,6 +84,7 @@ fn every_documented_metric_is_exported() {
             .set("storage", "attachment_search", "true")
             .set("telemetry", "otlp_endpoint", &collector)
             .set("encryption", "keys_file", &format!("{keys:?}"))
+            .set("backup", "key_file", &format!("{keys:?}"))
             .set("identity", "sources", "[\"passwd-file\", \"accounts\"]")
             .set("identity", "passwd_file", &format!("{users:?}"))
             .set("passthrough", "servers", "[\"imap.old.example.org\"]")

@@ -4,12 +4,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use mailstore::account::Account;
 use mailstore::backend::{BackendChange, BackendServer, BackendState};
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::{Rejection, StoreError};
 use serde_json::json;
 
-use super::{named, read};
+use super::{invalid, named, read};
 use crate::arguments::addresses::parse_account;
 use crate::console::Console;
 use crate::error::CliError;
@@ -39,7 +40,13 @@ pub enum MigrationCommand {
         time: Duration,
     },
     /// Stop proxying accounts and serve them from this cluster
-    Cutover(AccountsArguments),
+    Cutover {
+        #[command(flatten)]
+        accounts: AccountsArguments,
+        /// Also cut over accounts whose last import failed, or that are empty and were never imported
+        #[arg(long)]
+        force: bool,
+    },
     /// Undo a cutover and proxy accounts to their previous backend again
     Rollback(AccountsArguments),
 }
@@ -64,16 +71,18 @@ pub(crate) async fn run(
     let (accounts, change) = match command {
         MigrationCommand::Proxy { accounts, to } => (accounts, BackendChange::Proxy(to.clone())),
         MigrationCommand::Freeze { accounts, time } => (accounts, BackendChange::Freeze(*time)),
-        MigrationCommand::Cutover(accounts) => (accounts, BackendChange::CutOver),
+        MigrationCommand::Cutover { accounts, .. } => (accounts, BackendChange::CutOver),
         MigrationCommand::Rollback(accounts) => (accounts, BackendChange::RollBack),
     };
     let mut changed = 0;
     let mut failure = None;
     for account in all(accounts, console)? {
         let name = named(&account);
-        let outcome = match &change {
-            BackendChange::CutOver => cut_over(&account, service).await,
-            BackendChange::Proxy(_) | BackendChange::Freeze(_) | BackendChange::RollBack => {
+        let outcome = match command {
+            MigrationCommand::Cutover { force, .. } => cut_over(&account, *force, service).await,
+            MigrationCommand::Proxy { .. }
+            | MigrationCommand::Freeze { .. }
+            | MigrationCommand::Rollback(_) => {
                 let done = service.account_change_backend(&account, change.clone()).await;
                 done.map_err(|source| account_error(&name, source))
             }
@@ -82,7 +91,7 @@ pub(crate) async fn run(
             Ok(()) => {
                 changed += 1;
                 if format == Format::Table {
-                    writeln!(console.output, "{}", describe_change(&name, &change))?;
+                    writeln!(console.output, "{}", describe_change(&name, command))?;
                 }
             }
             // Continue with the other accounts. The last error is returned, and printed by the caller.
@@ -120,11 +129,18 @@ fn all(arguments: &AccountsArguments, console: &mut Console<'_>) -> Result<Vec<A
 }
 
 /// Cuts an account over. Fails if an explicit freeze has expired, because the backend may have changed since.
-async fn cut_over(selector: &AccountSelector, service: &dyn Administration) -> Result<(), CliError> {
+async fn cut_over(
+    selector: &AccountSelector,
+    force: bool,
+    service: &dyn Administration,
+) -> Result<(), CliError> {
     let name = named(selector);
     let failed = |source| account_error(&name, source);
     let info = service.account_show(selector).await.map_err(failed)?;
     let state = info.account.backend.as_ref().map(|backend| backend.state);
+    if !force && state.is_some_and(|state| state != BackendState::Local) {
+        check_imported(&name, &info.account)?;
+    }
     match state {
         // Idempotent, so that a bulk cutover can be rerun.
         Some(BackendState::Local) => return Ok(()),
@@ -144,16 +160,28 @@ async fn cut_over(selector: &AccountSelector, service: &dyn Administration) -> R
     }
 }
 
+/// Refuses an account whose user would not find their mail here.
+fn check_imported(name: &str, account: &Account) -> Result<(), CliError> {
+    let reason = match account.marks.is_import_complete() {
+        Some(false) => "its last import has failed or is still running",
+        None if account.usage.messages == 0 => "it is empty, and no import is recorded",
+        Some(true) | None => return Ok(()),
+    };
+    Err(invalid(format!("{name} was not cut over: {reason}; complete `facteur import`, or pass --force")))
+}
+
 fn account_error(name: &str, source: StoreError) -> CliError {
     CliError::Account { account: name.to_owned(), source }
 }
 
-fn describe_change(name: &str, change: &BackendChange) -> String {
-    match change {
-        BackendChange::Proxy(server) => format!("{name} is proxied to {server}."),
-        BackendChange::Freeze(time) => format!("{name} is frozen for {}.", humantime::format_duration(*time)),
-        BackendChange::CutOver => format!("{name} is cut over and served by this cluster."),
-        BackendChange::RollBack => format!("{name} is rolled back and proxied to its backend again."),
+fn describe_change(name: &str, command: &MigrationCommand) -> String {
+    match command {
+        MigrationCommand::Proxy { to, .. } => format!("{name} is proxied to {to}."),
+        MigrationCommand::Freeze { time, .. } => {
+            format!("{name} is frozen for {}.", humantime::format_duration(*time))
+        }
+        MigrationCommand::Cutover { .. } => format!("{name} is cut over and served by this cluster."),
+        MigrationCommand::Rollback(_) => format!("{name} is rolled back and proxied to its backend again."),
     }
 }
 

@@ -2,6 +2,8 @@
 
 mod accounts;
 mod complete;
+mod omissions;
+mod room;
 pub(super) mod show;
 
 use std::path::{Path, PathBuf};
@@ -15,16 +17,19 @@ use host::exit::{Exit, Failure, OrExit};
 use host::socket_discovery::{self, RUNTIME_DIRECTORY};
 use import::Ownership;
 use import::{
-    Access, Account, AccountEntry, AccountIdentity, AccountSource, AccountTarget, ImportError, MailLocation,
-    Mode, MoveOptions, Mover, Progress, Report, Site, SiteNames, SiteUidls, Source, State, Storage, Target,
-    Url,
+    Access, Account, AccountEntry, AccountIdentity, AccountSource, AccountTarget, Finding, ImportError,
+    MailLocation, Mode, MoveOptions, Mover, NodeReserves, Part, Progress, Report, Site, SiteNames, SiteUidls,
+    Source, State, Storage, Target, Url,
 };
+use mailstore::backend::BackendChange;
 use mailstore::name::MailboxName;
 use mailstore::ports::AccountSelector;
 use mailstore::ports::backup::Backups;
+use mailstore::query::AccountInfo;
 use mailstore::{ClusterId, Outage, StoreError};
 use tls::{Clock, MailClient};
 use tokio::sync::{OnceCell, Semaphore};
+use topology::FeatureLevel;
 
 use crate::arguments::{
     AccessArguments, AccountsArguments, ExportArguments, ImportArguments, SettingsArguments,
@@ -41,7 +46,7 @@ enum Direction {
     /// To this server, from the source that this location identifies.
     Import(MailLocation),
     /// From this server to the external location.
-    Export,
+    Export(NodeReserves),
 }
 
 /// An import or export of any number of accounts.
@@ -58,6 +63,8 @@ struct Job {
 /// The cluster that the command is connected to.
 struct Cluster {
     id: Option<ClusterId>,
+    /// Whether accounts can record the outcome of an import.
+    records_imports: bool,
     backups: Box<dyn Backups>,
     /// The other clusters with backups at this cluster's destination, once they are needed.
     predecessors: OnceCell<Result<Vec<String>, StoreError>>,
@@ -110,7 +117,14 @@ pub fn import(settings: &SettingsArguments, arguments: &ImportArguments) -> Resu
     };
     let identity = arguments.same_source_as.as_ref().unwrap_or(&arguments.from);
     connected(settings, &arguments.connection, async |mail, cluster| {
-        let list = list.verified(&arguments.accounts, &*mail).await;
+        let mut list = list.verified(&arguments.accounts, &*mail).await;
+        if options.into.is_none() {
+            list.findings.extend(site.missing_uidls(&list.accounts));
+        }
+        let is_foreign = options.into.is_some() && !arguments.same_user;
+        if !is_foreign && !options.only_new && !options.skipped.contains(&Part::Scripts) {
+            list.findings.extend(site.find_scripts().await);
+        }
         site.user_map = Arc::new(import::user_map_of(&list.accounts));
         options.names.users = Arc::clone(&site.user_map);
         let job = Job {
@@ -142,6 +156,7 @@ pub fn export(settings: &SettingsArguments, arguments: &ExportArguments) -> Resu
         follow_source: arguments.follow_source,
         ..options(&arguments.accounts)?
     };
+    let reserves = room::reserves(&commands::load(settings, None)?, &arguments.connection);
     connected(settings, &arguments.connection, async |mail, cluster| {
         let list = match named {
             Some(list) => list.verified(&arguments.accounts, &*mail).await,
@@ -149,8 +164,13 @@ pub fn export(settings: &SettingsArguments, arguments: &ExportArguments) -> Resu
         };
         let distinct = arguments.to.check_distinct(&list.accounts);
         distinct.or_exit(Exit::Usage, "--to")?;
+        // The size of the new messages alone is unknown, so that export is only stopped when it runs out of room.
+        if !options.only_new {
+            let planned = room::planned(&*mail, &list.accounts, &arguments.to, &options, &reserves).await;
+            reserves.check(&planned).or_exit(Exit::CannotCreate, "refusing to export")?;
+        }
         let job = Job {
-            direction: Direction::Export,
+            direction: Direction::Export(reserves),
             state: state(&arguments.accounts, "facteur-export", &arguments.to),
             site,
             mail,
@@ -177,6 +197,9 @@ fn connected(
         let topology = clients.services().cluster.topology().await;
         let topology = topology.or_exit(Exit::Unavailable, "failed to identify the cluster")?;
         let cluster = Cluster {
+            records_imports: topology
+                .as_ref()
+                .is_some_and(|topology| topology.feature_level >= FeatureLevel::IMPORT_OUTCOME),
             id: topology.map(|topology| topology.cluster),
             backups: Box::new(clients.mail()),
             predecessors: OnceCell::new(),
@@ -294,6 +317,34 @@ impl Job {
     ) -> Result<Report, ImportError> {
         let selector = AccountSelector::Address(account.address.clone());
         let info = self.mail.account_show(&selector).await?;
+        let is_recorded = matches!(self.direction, Direction::Import(_))
+            && self.options.mode == Mode::Write
+            && self.cluster.records_imports;
+        if !is_recorded {
+            return self.copy(account, &info, progress, permits).await;
+        }
+        let selector = AccountSelector::Id(info.account.id);
+        let record = |is_complete| {
+            self.mail.account_change_backend(&selector, BackendChange::RecordImport { is_complete })
+        };
+        // Recorded first, so that `cutover` also refuses after an import that was killed.
+        record(false).await?;
+        let mut report = self.copy(account, &info, progress, permits).await?;
+        if report.has_all_mail()
+            && let Err(error) = record(true).await
+        {
+            report.record([Finding::failed("recording the import", &error)]);
+        }
+        Ok(report)
+    }
+
+    async fn copy(
+        &self,
+        account: &AccountEntry,
+        info: &AccountInfo,
+        progress: &Progress,
+        permits: &Semaphore,
+    ) -> Result<Report, ImportError> {
         let mut holder = AccountIdentity::new(&info.account, self.cluster.id);
         // Earlier exports record the operator's spelling.
         holder.address = account.address.clone();
@@ -305,10 +356,10 @@ impl Job {
         let mode = self.options.mode;
         let state = match (&self.direction, location) {
             // The manifest guards these.
-            (Direction::Export, MailLocation::Maildir(_) | MailLocation::Mbox(..)) => {
+            (Direction::Export(_), MailLocation::Maildir(_) | MailLocation::Mbox(..)) => {
                 State::open_for(&path, &owner, mode)?
             }
-            (Direction::Import(_), _) | (Direction::Export, MailLocation::Imap(_)) => {
+            (Direction::Import(_), _) | (Direction::Export(_), MailLocation::Imap(_)) => {
                 let is_predecessor = async |other: &str| self.cluster.is_successor_of(other).await;
                 location.check_exported_account(&account.user, &holder, is_predecessor).await?;
                 State::open_bound(&path, &owner, &holder, mode)?
@@ -323,13 +374,14 @@ impl Job {
         let (source, target): (Box<dyn Source>, Box<dyn Target>) = match &self.direction {
             Direction::Import(identity) => {
                 let id = identity.source_id(&account.user, into);
+                let bytes_max = self.mail.import_status(&local.selector, None).await?.message_bytes_max;
                 let target = AccountTarget::new(local, id, &self.options, state.clone());
-                (self.site.source(account, state.clone())?, Box::new(target))
+                (self.site.source(account, state.clone(), bytes_max)?, Box::new(target))
             }
-            Direction::Export => {
+            Direction::Export(reserves) => {
                 import::check_restored(info.account.restoration, self.options.follow_source)?;
                 let source = AccountSource { account: local, without_imported: self.options.only_new };
-                (Box::new(source), self.site.target(account, holder, state.clone())?)
+                (Box::new(source), self.site.target(account, holder, state.clone(), reserves)?)
             }
         };
         let mover = Mover {
@@ -345,6 +397,10 @@ impl Job {
             progress,
             permits,
         };
-        mover.run().await
+        let mut report = mover.run().await?;
+        if matches!(self.direction, Direction::Export(_)) {
+            report.record(omissions::of_export(info, &*self.mail).await);
+        }
+        Ok(report)
     }
 }

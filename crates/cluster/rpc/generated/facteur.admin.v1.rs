@@ -237,6 +237,9 @@ pub struct Account {
     /// Absent: it was not restored from a backup.
     #[prost(message, optional, tag = "241")]
     pub restoration: ::core::option::Option<Restoration>,
+    /// Whether its last import has brought all mail. Absent: no import is recorded.
+    #[prost(bool, optional, tag = "242")]
+    pub import_complete: ::core::option::Option<bool>,
     /// Whether it is only suspended because its domain is.
     #[prost(bool, tag = "260")]
     pub suspended_by_domain: bool,
@@ -304,7 +307,7 @@ pub struct AccountChangeHomeRequest {
     /// Passthrough creates the account if it does not exist.
     #[prost(message, optional, tag = "1")]
     pub account: ::core::option::Option<Selector>,
-    #[prost(oneof = "account_change_home_request::Change", tags = "2, 3, 4, 5")]
+    #[prost(oneof = "account_change_home_request::Change", tags = "2, 3, 4, 5, 6")]
     pub change: ::core::option::Option<account_change_home_request::Change>,
 }
 /// Nested message and enum types in `AccountChangeHomeRequest`.
@@ -321,6 +324,9 @@ pub mod account_change_home_request {
         TakeOver(super::Done),
         #[prost(message, tag = "5")]
         GiveBack(super::Done),
+        /// Records an import: false when it begins, and true once it has brought all mail.
+        #[prost(bool, tag = "6")]
+        ImportComplete(bool),
     }
 }
 /// The protocols and networks from which the account's owner may log in.

@@ -3662,7 +3662,7 @@ pub struct BodyKey {
 /// A step in the migration of an account from a legacy backend: passthrough, freeze, cutover or rollback.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HomeChange {
-    #[prost(oneof = "home_change::Kind", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "home_change::Kind", tags = "1, 2, 3, 4, 5")]
     pub kind: ::core::option::Option<home_change::Kind>,
 }
 /// Nested message and enum types in `HomeChange`.
@@ -3679,6 +3679,9 @@ pub mod home_change {
         TakeOver(super::Unit),
         #[prost(message, tag = "4")]
         GiveBack(super::Unit),
+        /// False when an import begins, and true once it has brought all mail.
+        #[prost(bool, tag = "5")]
+        ImportComplete(bool),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -84,6 +84,11 @@ pub enum BackendChange {
     CutOver,
     /// Rolls the account back to the backend.
     RollBack,
+    /// Records how far the last import has come. It changes no assignment, and the account needs none.
+    RecordImport {
+        /// False when an import begins, and true once it has brought all mail.
+        is_complete: bool,
+    },
 }
 
 impl BackendAssignment {
@@ -111,9 +116,13 @@ impl BackendAssignment {
                 Ok(moved(BackendState::Local, Some(now)))
             }
             (BackendChange::RollBack, _) => Ok(moved(BackendState::Passthrough, cut_over_at)),
-            (BackendChange::Proxy(_) | BackendChange::Freeze(_) | BackendChange::CutOver, _) => {
-                Err(Rejection::AccountState)
-            }
+            (
+                BackendChange::Proxy(_)
+                | BackendChange::Freeze(_)
+                | BackendChange::CutOver
+                | BackendChange::RecordImport { .. },
+                _,
+            ) => Err(Rejection::AccountState),
         }
     }
 

@@ -53,6 +53,10 @@ impl AccountMarks {
     pub const NEEDS_NEW_MODSEQS: Self = Self(1 << 17);
     /// A takeover has [kept](crate::numbering::NumberingCommand::KeepCaches) its UIDVALIDITY values, so they have two histories.
     pub const KEPT_CACHES: Self = Self(1 << 18);
+    /// The account's last import has brought all mail.
+    pub const IMPORT_COMPLETE: Self = Self(1 << 22);
+    /// The account's last import has failed, was interrupted, or is running.
+    pub const IMPORT_INCOMPLETE: Self = Self(1 << 23);
 
     /// Returns the marks which say that a customer has switched these protocols off, and may switch them on.
     #[must_use]
@@ -70,6 +74,19 @@ impl AccountMarks {
     #[must_use]
     pub fn switched_off_by_help_desk(protocols: Protocols) -> Self {
         Self(u32::from(protocols.bits()) << 24)
+    }
+
+    /// Returns whether the last import has brought all mail; `None` if no import is recorded.
+    #[must_use]
+    pub fn is_import_complete(self) -> Option<bool> {
+        let is_complete = self.has(Self::IMPORT_COMPLETE);
+        (is_complete || self.has(Self::IMPORT_INCOMPLETE)).then_some(is_complete)
+    }
+
+    /// Replaces the record of the last import.
+    pub fn record_import(&mut self, is_complete: bool) {
+        self.set(Self::IMPORT_COMPLETE, is_complete);
+        self.set(Self::IMPORT_INCOMPLETE, !is_complete);
     }
 
     /// Returns whether the set has a mark.

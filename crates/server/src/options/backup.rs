@@ -23,7 +23,12 @@ pub fn backups(settings: &Settings) -> Result<Option<BackupOptions>, Failure> {
     };
     let key = backup.key_file.as_ref().map(|file| key(file)).transpose()?;
     Ok(Some(BackupOptions {
-        destination: Destination { location, key, data_dir: settings.server.data_dir.clone() },
+        destination: Destination {
+            location,
+            key,
+            encrypts_disk: settings.encryption.keys_file.is_some(),
+            data_dir: settings.server.data_dir.clone(),
+        },
         interval: backup.interval,
         log_interval: backup.log_interval,
         retention: Retention {

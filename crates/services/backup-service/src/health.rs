@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use backup::{BackupLocation, Repository, Writer};
+use mailstore::ports::backup::KEY_REQUIRED;
 use mailstore::{ClusterId, StoreError};
 use rpc::BackupHealth;
 
@@ -97,6 +98,11 @@ impl BackupAgent {
         let known = self.replicas.topology_cache().get();
         let cluster = known.map(|known| known.cluster);
         cluster.ok_or(StoreError::unavailable("the cluster has not been bootstrapped yet"))
+    }
+
+    /// Returns whether the last check has found the destination empty, and this node may not begin it.
+    pub(crate) fn awaits_key(&self) -> bool {
+        matches!(&*self.destination_state.lock(), DestinationState::Failed(cause) if cause == KEY_REQUIRED)
     }
 
     /// Returns the repository for reading. The destination may be read-only.

@@ -17,7 +17,11 @@ pub async fn find_predecessor(
     destination: &Destination,
     own: ClusterId,
 ) -> backup::Result<Option<ClusterId>> {
-    destination.open(own).await?.last_other_cluster().await
+    match destination.open(own).await {
+        // Only an empty destination is refused for that.
+        Err(backup::Error::KeyRequired) => Ok(None),
+        repository => repository?.last_other_cluster().await,
+    }
 }
 
 impl NodeBackups {
@@ -39,7 +43,7 @@ impl NodeBackups {
             return self.follow_destination(agent, &known, awaited).await;
         }
         // Until then, the destination may hang.
-        if !self.is_writer() {
+        if !self.is_writer() && !agent.awaits_key() {
             return Ok(());
         }
         match find_predecessor(&agent.options.destination, known.cluster).await.map_err(store_error)? {
@@ -64,7 +68,7 @@ impl NodeBackups {
         match destination.differs_from_examined().await.map_err(store_error)? {
             None => destination.mark_examined().await.map_err(store_error)?,
             Some(false) => {}
-            Some(true) if self.is_writer() => {
+            Some(true) if self.is_writer() || agent.awaits_key() => {
                 self.examine_new_destination(destination, known, awaited).await?
             }
             Some(true) => return Ok(()),

@@ -58,7 +58,11 @@ impl BackupAgent {
     /// appears there later was written by a copy.
     pub(crate) async fn consult_destination(&self) -> backup::Result<()> {
         if !self.has_consulted.load(Ordering::Relaxed) {
-            let repository = self.options.destination.open(self.cluster()?).await?;
+            let opened = self.options.destination.open(self.cluster()?).await;
+            if matches!(opened, Err(backup::Error::KeyRequired)) {
+                self.confirm("the empty backup destination");
+            }
+            let repository = opened?;
             let writer = self.writer();
             self.expect_history_of(&repository, writer)
                 .await

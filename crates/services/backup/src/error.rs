@@ -68,6 +68,9 @@ pub enum Error {
     /// A key is given for a repository that is not encrypted.
     #[error("the repository is not encrypted, but a key is configured")]
     NotEncrypted,
+    /// The destination is empty, and a backup without a key would expose what the node encrypts.
+    #[error("{}", mailstore::ports::backup::KEY_REQUIRED)]
+    KeyRequired,
     /// The destination's settings are invalid.
     #[error("{0}")]
     InvalidDestination(&'static str),
@@ -121,6 +124,7 @@ impl Error {
             | Self::WrongKey
             | Self::KeyNeeded
             | Self::NotEncrypted
+            | Self::KeyRequired
             | Self::InvalidDestination(_)
             | Self::Unreadable
             | Self::Superseded(_)

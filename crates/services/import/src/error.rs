@@ -163,6 +163,23 @@ pub enum ImportError {
         /// The limit, in bytes.
         max: u64,
     },
+    /// A Sieve script is larger than the storage allows.
+    #[error("larger than the maximum script size of {} bytes", mailstore::limits::SCRIPT_BYTES_MAX)]
+    ScriptTooLarge,
+    /// An export would take disk space that a storage node needs for incoming mail.
+    #[error(
+        "{path} shares a file system with the node's data: the export needs {needed} more bytes, and only {spare} are \
+         free above the node's reserve; export to another file system",
+        path = .path.display()
+    )]
+    NoRoom {
+        /// The export's directory.
+        path: PathBuf,
+        /// What is to be written, in bytes.
+        needed: u64,
+        /// What may be written, in bytes.
+        spare: u64,
+    },
     /// A storage error.
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -216,7 +233,7 @@ impl ImportError {
             Self::InvalidName | Self::Renumbered { .. } | Self::NoSuchUser(_) | Self::NothingListed => {
                 ErrorKind::Client
             }
-            Self::TooLarge { .. } => ErrorKind::Client,
+            Self::TooLarge { .. } | Self::ScriptTooLarge | Self::NoRoom { .. } => ErrorKind::Client,
             Self::Tls { source, .. } if source.is_retryable() => ErrorKind::Transient,
             Self::File { .. } | Self::Tls { .. } | Self::Malformed(_) | Self::Differs { .. } => {
                 ErrorKind::Internal

@@ -45,7 +45,7 @@ pub use account::{Account, AccountSource, AccountTarget, CompleteExport, Complet
 pub use accounts::{AccountEntry, read_accounts, user_map_of};
 pub use error::{ErrorKind, ImportError};
 pub use extras::Coverage;
-pub use files::{FileTarget, Layout, file_name, make_private};
+pub use files::{FileTarget, Layout, NodeReserves, file_name, make_private};
 pub use identity::{AccountIdentity, check_restored};
 pub use imap::{ImapOptions, ImapSource, ImapTarget, Login, Uidls};
 pub use imap_wire::list_match::Pattern;

@@ -130,6 +130,15 @@ impl MailLocation {
         is_of_cluster && account.conflict(manifest.owner.id.as_deref(), &root).is_some()
     }
 
+    /// Returns the directory of a user's files; `None` for a server.
+    #[must_use]
+    pub fn directory(&self, user: &str) -> Option<PathBuf> {
+        match self {
+            Self::Maildir(template) | Self::Mbox(template, _) => Some(template.of(user)),
+            Self::Imap(_) => None,
+        }
+    }
+
     /// Checks that an export gives each account a directory of its own.
     ///
     /// # Errors
@@ -181,6 +190,14 @@ impl Url {
     /// Returns the expected syntax.
     pub fn of_sieve(text: &str) -> Result<Self, &'static str> {
         Self::parse(text, &SIEVE).ok_or("expected sieve://HOST")
+    }
+
+    /// Returns the ManageSieve server that belongs to this IMAP server. With an unusual port, as of a tunnel, the host's
+    /// standard ports may be another server's, which must not be sent the password.
+    pub(crate) fn sieve_beside(&self) -> Option<Self> {
+        let [(_, port, is_implicit)] = SIEVE;
+        let is_standard = IMAP.iter().any(|(_, standard, _)| *standard == self.port);
+        is_standard.then(|| Self { host: self.host.clone(), port, is_implicit })
     }
 
     fn parse(text: &str, schemes: &[Scheme]) -> Option<Self> {
@@ -259,6 +276,13 @@ mod tests {
             assert_eq!(url(text), None, "{text}");
         }
         assert!(Url::of_pop3("pop3s://x").is_ok() && Url::of_sieve("sieve://x").is_ok());
+    }
+
+    #[test]
+    fn managesieve_is_only_assumed_beside_a_standard_port() {
+        let beside = |text: &str| Url::parse(text, &IMAP).and_then(|url| url.sieve_beside());
+        assert_eq!(beside("imaps://old"), Url::of_sieve("sieve://old").ok());
+        assert_eq!(beside("imaps://old:1993"), None);
     }
 
     #[test]

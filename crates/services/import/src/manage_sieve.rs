@@ -1,8 +1,11 @@
 //! Fetches Sieve scripts from the remote server over ManageSieve (RFC 5804).
 
+use std::time::Duration;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use mailstore::limits::SCRIPT_BYTES_MAX;
 use mailstore::ports::AccountExtras;
 use mailstore::script::ScriptName;
 use sasl::Secret;
@@ -40,6 +43,7 @@ impl SieveServer {
             .ok_or(ImportError::NotOffered("this login method over ManageSieve"))?;
         let mut dialogue =
             SieveConnection { stream: self.server.connect().await?, wire: ReadBuffer::default() };
+        dialogue.wire.literal_bytes_max = Some(SCRIPT_BYTES_MAX);
         dialogue.read_response("the connection").await?;
         if let Security::StartTls(client) = &self.server.security {
             dialogue.run_command("STARTTLS", "").await?;
@@ -79,6 +83,17 @@ impl SieveServer {
     }
 }
 
+/// Returns whether a ManageSieve server greets there. Sends nothing.
+pub(crate) async fn is_listening(server: &Server) -> bool {
+    // A firewall may drop the packets.
+    const TIMEOUT: Duration = Duration::from_secs(10);
+    let greeting = async {
+        let mut dialogue = SieveConnection { stream: server.connect().await?, wire: ReadBuffer::default() };
+        dialogue.read_response("the connection").await
+    };
+    matches!(tokio::time::timeout(TIMEOUT, greeting).await, Ok(Ok(_)))
+}
+
 /// `quoted = <"> *QUOTED-CHAR <">` (RFC 5804 §4)
 fn quoted(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
@@ -87,8 +102,11 @@ fn quoted(text: &str) -> String {
 impl SieveConnection {
     async fn script(&mut self, name: &str) -> Result<Bytes, ImportError> {
         let lines = self.run_command("GETSCRIPT", &quoted(name)).await?;
-        let content = lines.first().and_then(|line| line.first()?.bytes().cloned());
-        content.ok_or(ImportError::Malformed("a script"))
+        let content = lines.first().and_then(|line| line.first());
+        if content == Some(&Value::Oversized) {
+            return Err(ImportError::ScriptTooLarge);
+        }
+        content.and_then(Value::bytes).cloned().ok_or(ImportError::Malformed("a script"))
     }
 
     async fn run_command(
@@ -127,6 +145,15 @@ impl SieveConnection {
 mod tests {
     use super::*;
     use crate::testing::Script;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_greeting_counts_as_a_server() {
+        for (dialogue, expected) in [("S: \"SASL\" \"PLAIN\"\nS: OK", true), ("S: BYE", false)] {
+            let (server, script) = Script::server(&[dialogue]);
+            assert_eq!(is_listening(&server).await, expected);
+            script.check().await;
+        }
+    }
 
     /// RFC 5804 §2.7, §2.9.
     #[tokio::test(start_paused = true)]

@@ -22,13 +22,14 @@ fn internal(date: SentDate) -> InternalDate {
 /// Converts bare LF line endings, as used in files, to CRLF.
 pub(crate) fn with_crlf(message: Vec<u8>) -> Bytes {
     let is_bare = |at: &usize| at.checked_sub(1).and_then(|before| message.get(before)) != Some(&b'\r');
-    let bare: Vec<usize> = memchr::memchr_iter(b'\n', &message).filter(is_bare).collect();
-    if bare.is_empty() {
+    let bare = || memchr::memchr_iter(b'\n', &message).filter(is_bare);
+    let count = bare().count();
+    if count == 0 {
         return message.into();
     }
-    let mut whole = Vec::with_capacity(message.len() + bare.len());
+    let mut whole = Vec::with_capacity(message.len() + count);
     let mut taken = 0;
-    for at in bare {
+    for at in bare() {
         whole.extend_from_slice(message.get(taken..at).unwrap_or_default());
         whole.push(b'\r');
         taken = at;

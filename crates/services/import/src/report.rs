@@ -24,6 +24,16 @@ impl Report {
         self.findings.iter().all(|finding| !finding.kind.is_loss())
     }
 
+    /// Returns whether no message is missing, apart from those that the operator excluded, and nothing has failed.
+    #[must_use]
+    pub fn has_all_mail(&self) -> bool {
+        self.findings.iter().all(|finding| match finding.kind {
+            FindingKind::Failed => false,
+            FindingKind::Skipped => finding.messages == 0,
+            FindingKind::Changed | FindingKind::Excluded | FindingKind::Notice => true,
+        })
+    }
+
     /// Adds findings, and counts their messages as found and as skipped or failed.
     pub fn record(&mut self, findings: impl IntoIterator<Item = Finding>) {
         for finding in findings {
@@ -102,6 +112,8 @@ pub struct Finding {
     /// The optional part of an account that it concerns. If the operator skips that part, the finding does not count as
     /// a loss.
     pub part: Option<Part>,
+    /// Whether this notice names something that is not copied, which the summary repeats.
+    pub is_omission: bool,
 }
 
 /// What happened to the subject of a [`Finding`].
@@ -159,7 +171,14 @@ impl FindingKind {
 impl Finding {
     /// Returns a finding that concerns no known number of messages.
     pub fn new(kind: FindingKind, subject: impl Display, reason: impl Display) -> Self {
-        Self { kind, subject: subject.to_string(), reason: reason.to_string(), messages: 0, part: None }
+        Self {
+            kind,
+            subject: subject.to_string(),
+            reason: reason.to_string(),
+            messages: 0,
+            part: None,
+            is_omission: false,
+        }
     }
 
     /// Returns a [`FindingKind::Failed`] whose reason is the error with its causes.
@@ -180,6 +199,11 @@ impl Finding {
     /// Returns a [`FindingKind::Notice`].
     pub fn notice(subject: impl Display, reason: impl Display) -> Self {
         Self::new(FindingKind::Notice, subject, reason)
+    }
+
+    /// Returns a notice about something that the command does not copy.
+    pub fn omitted(subject: impl Display, reason: impl Display) -> Self {
+        Self { is_omission: true, ..Self::notice(subject, reason) }
     }
 
     /// Sets the number of missing messages. Count only messages that no [`Listing`](crate::Listing) has.

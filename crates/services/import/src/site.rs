@@ -10,19 +10,20 @@ use tls::MailClient;
 
 use crate::accounts::AccountEntry;
 use crate::error::ImportError;
-use crate::files::{FileTarget, Layout};
+use crate::files::{FileTarget, Layout, NodeReserves};
 use crate::identity::AccountIdentity;
 use crate::imap::{ImapOptions, ImapSource, ImapTarget, Login, Uidls};
 use crate::location::{MailLocation, Url};
 use crate::maildir::MaildirSource;
-use crate::manage_sieve::SieveServer;
+use crate::manage_sieve::{self, SieveServer};
 use crate::mbox::MboxSource;
 use crate::pop3::PopServer;
+use crate::report::{Finding, Part};
 use crate::source::Source;
 use crate::stable_names::StableNames;
 use crate::state::State;
 use crate::target::Target;
-use crate::uidl::{UidlForm, WithUidls};
+use crate::uidl::{Configured, UidlForm};
 use crate::user_map::UserMap;
 
 /// A remote server or file tree, with the settings shared by all its accounts.
@@ -109,11 +110,51 @@ fn resolved(path: &Path) -> PathBuf {
 }
 
 impl Site {
-    /// Opens an account as a source.
+    /// Looks for the ManageSieve server of an IMAP source, unless one is named. Returns a notice if scripts cannot be reached.
+    pub async fn find_scripts(&mut self) -> Option<Finding> {
+        let (MailLocation::Imap(imap), None) = (&self.location, &self.scripts) else {
+            return None;
+        };
+        let obstacle = match (&self.access, imap.sieve_beside()) {
+            (Access::Tokens | Access::ProxyAuth(..), _) => "this login method does not work over ManageSieve",
+            (Access::Users | Access::Master(..), None) => {
+                "the IMAP port is not a standard one, so name the ManageSieve server with --sieve"
+            }
+            (Access::Users | Access::Master(..), Some(url)) => {
+                if manage_sieve::is_listening(&url.server(self.tls.as_ref())).await {
+                    self.scripts = Some(url);
+                    return None;
+                }
+                "no ManageSieve server answers on port 4190; name one with --sieve"
+            }
+        };
+        Some(Finding::omitted("Sieve scripts", format!("not imported: {obstacle}")).about(Part::Scripts))
+    }
+
+    /// Returns a notice if the accounts' UIDLs are not preserved. Only Facteur's exports are known to record them all.
+    #[must_use]
+    pub fn missing_uidls(&self, accounts: &[AccountEntry]) -> Option<Finding> {
+        let is_export = |account: &AccountEntry| {
+            self.location.directory(&account.user).is_some_and(|root| FileTarget::layout_of(&root).is_some())
+        };
+        if self.uidls != SiteUidls::Discarded || accounts.iter().all(is_export) {
+            return None;
+        }
+        let reason =
+            "without --uidl, POP3 users will download their mail again; a later run cannot add the UIDLs";
+        Some(Finding::omitted("POP3 UIDLs", reason))
+    }
+
+    /// Opens an account as a source, of which no message above the target's limit is held in memory.
     ///
     /// # Errors
     /// Fails if there are no usable credentials, or the files of a listed user do not exist.
-    pub fn source(&self, account: &AccountEntry, state: State) -> Result<Box<dyn Source>, ImportError> {
+    pub fn source(
+        &self,
+        account: &AccountEntry,
+        state: State,
+        message_bytes_max: Option<u64>,
+    ) -> Result<Box<dyn Source>, ImportError> {
         let user = account.user.as_str();
         self.location.check_path(account)?;
         let source: Box<dyn Source> = match &self.location {
@@ -133,7 +174,7 @@ impl Site {
             }
         };
         let uidls = self.uidls(account)?;
-        let source = Box::new(WithUidls { source, uidls });
+        let source = Box::new(Configured { source, uidls, message_bytes_max });
         Ok(Box::new(StableNames { source, state }))
     }
 
@@ -146,13 +187,16 @@ impl Site {
         account: &AccountEntry,
         identity: AccountIdentity,
         state: State,
+        reserves: &NodeReserves,
     ) -> Result<Box<dyn Target>, ImportError> {
         let user = account.user.as_str();
         Ok(match &self.location {
             MailLocation::Maildir(path) => {
-                Box::new(FileTarget::new(path.of(user), Layout::Maildir, identity))
+                Box::new(FileTarget::new(path.of(user), Layout::Maildir, identity).keeping(reserves))
             }
-            MailLocation::Mbox(path, _) => Box::new(FileTarget::new(path.of(user), Layout::Mbox, identity)),
+            MailLocation::Mbox(path, _) => {
+                Box::new(FileTarget::new(path.of(user), Layout::Mbox, identity).keeping(reserves))
+            }
             MailLocation::Imap(url) => {
                 let server = url.server(self.tls.as_ref());
                 Box::new(ImapTarget::new(server, self.login(account)?, state))

@@ -120,6 +120,9 @@ pub trait Reader: Send {
         false
     }
 
+    /// Reports messages above this size as unreadable, instead of holding them in memory.
+    fn limit_size(&mut self, _bytes_max: u64) {}
+
     /// Determines the UIDLs of the messages in files. A server's reader has them from the start.
     async fn use_uidls(&mut self, _: &Uidls) -> Result<(), ImportError> {
         Ok(())

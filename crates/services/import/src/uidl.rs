@@ -51,20 +51,25 @@ impl UidlForm {
     }
 }
 
-/// A source whose INBOX gets these UIDLs.
-pub(crate) struct WithUidls {
+/// A source whose readers get the options of an import.
+pub(crate) struct Configured {
     pub(crate) source: Box<dyn Source>,
+    /// Applies to INBOX.
     pub(crate) uidls: Uidls,
+    pub(crate) message_bytes_max: Option<u64>,
 }
 
 #[async_trait]
-impl Source for WithUidls {
+impl Source for Configured {
     async fn inventory(&self) -> Result<AccountInventory, ImportError> {
         self.source.inventory().await
     }
 
     async fn open(&self, mailbox: &FoundMailbox) -> Result<Box<dyn Reader>, ImportError> {
         let mut reader = self.source.open(mailbox).await?;
+        if let Some(bytes_max) = self.message_bytes_max {
+            reader.limit_size(bytes_max);
+        }
         if mailbox.name.is_inbox() {
             reader.use_uidls(&self.uidls).await?;
         }

@@ -1,7 +1,10 @@
 //! A directory as an object store. On a network share, any call can hang.
 
 use std::fmt;
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io::{self, Write};
 use std::ops::Range;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 
 use async_trait::async_trait;
 use bulkhead::Bulkhead;
@@ -12,7 +15,7 @@ use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{
     CopyOptions, Error, GetOptions, GetResult, GetResultPayload, ListResult, MultipartUpload, ObjectMeta,
-    ObjectStore, ObjectStoreExt, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
+    ObjectStore, ObjectStoreExt, PutMode, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 
 /// Entries of a listing that are read with one permit.
@@ -45,7 +48,16 @@ impl fmt::Display for Directory {
 #[async_trait]
 impl ObjectStore for Directory {
     async fn put_opts(&self, path: &Path, data: PutPayload, options: PutOptions) -> Result<PutResult> {
-        let put = |files: LocalFileSystem, path| async move { files.put_opts(&path, data, options).await };
+        if options.mode != PutMode::Overwrite {
+            return Err(unsupported("conditional writes are not used"));
+        }
+        let put = |files: LocalFileSystem, path: Path| async move {
+            let path = files.path_to_filesystem(&path)?;
+            let written = tokio::task::spawn_blocking(move || write_private(&path, &data)).await;
+            let written = written.unwrap_or_else(|error| Err(io::Error::other(error)));
+            written.map_err(|source| Error::Generic { store: "file system", source: source.into() })?;
+            Ok::<_, Error>(PutResult { e_tag: None, version: None, extensions: Default::default() })
+        };
         self.call(path, put).await
     }
 
@@ -108,6 +120,25 @@ impl ObjectStore for Directory {
     async fn copy_opts(&self, _: &Path, _: &Path, _: CopyOptions) -> Result<()> {
         Err(unsupported("copies are not used"))
     }
+}
+
+/// Replaces a file atomically and durably. Only the owner can read it and its new directories, whereas [`LocalFileSystem`] would
+/// leave that to the umask.
+fn write_private(path: &std::path::Path, data: &PutPayload) -> io::Result<()> {
+    let parent = path.parent().unwrap_or(path);
+    let missing = parent.ancestors().take_while(|directory| !directory.exists()).count();
+    if missing > 0 {
+        DirBuilder::new().recursive(true).mode(0o700).create(parent)?;
+    }
+    // Listings omit names that end in `#` and digits.
+    let mut staging = path.as_os_str().to_owned();
+    staging.push(format!("#{}", u128::from_be_bytes(crate::file::new_id())));
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&staging)?;
+    let written = data.iter().try_for_each(|part| file.write_all(part)).and_then(|()| file.sync_all());
+    // Some network file systems upload a file when it is closed.
+    drop(file);
+    written.and_then(|()| fs::rename(&staging, path)).inspect_err(|_| drop(fs::remove_file(&staging)))?;
+    parent.ancestors().take(missing + 1).try_for_each(|directory| File::open(directory)?.sync_all())
 }
 
 fn payload(bytes: Bytes) -> GetResultPayload {

@@ -45,6 +45,7 @@ pub fn backup_in_memory() -> BackupOptions {
         destination: Destination {
             location: BackupLocation::Memory(Arc::default()),
             key: None,
+            encrypts_disk: false,
             data_dir: "/".into(),
         },
         interval: day,

@@ -63,7 +63,7 @@ fn conflicts_are_kept_until_they_have_been_shown() {
     run_all(&server, "account proxy mover% --to 127.0.0.1");
     with_input(&server, "account passwd mover@example.org --password-stdin", "a local password");
     let snapshot = take_snapshot(&mut server);
-    run_all(&server, "quota set alice% --storage 1MiB; account cutover mover%");
+    run_all(&server, "quota set alice% --storage 1MiB; account cutover mover% --force");
     assert_eq!(deliver(&server, ALICE, "lost"), 250);
     let expected = identities(&server, ALICE);
     revert_and(&mut server, &snapshot, &scratch, |server| run_all(server, "quota set alice% --storage 2MiB"));

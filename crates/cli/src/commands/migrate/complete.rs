@@ -13,9 +13,10 @@ use mailstore::plural::counted;
 use mailstore::ports::AccountSelector;
 use mailstore::{AccountId, Rejection, StoreError};
 
-use super::connected;
 use super::show::{finding_line, report_json};
+use super::{connected, room};
 use crate::arguments::{ExportArguments, Format, SettingsArguments};
+use crate::commands;
 
 pub(super) fn export(settings: &SettingsArguments, arguments: &ExportArguments) -> Result<ExitCode, Failure> {
     let (MailLocation::Maildir(path), Some(name)) = (&arguments.to, &arguments.accounts.account) else {
@@ -25,6 +26,7 @@ pub(super) fn export(settings: &SettingsArguments, arguments: &ExportArguments) 
     let selector = AccountId::from_hex(name.as_str())
         .map_or(AccountSelector::Address(name.clone()), AccountSelector::Id);
     let root = path.of(arguments.access.user.as_deref().unwrap_or(name.as_str()));
+    let reserves = room::reserves(&commands::load(settings, None)?, &arguments.connection);
     connected(settings, &arguments.connection, async |storage, cluster| {
         let shown = storage.account_show(&selector).await;
         if matches!(shown, Err(StoreError::Rejected(Rejection::NoSuchAccount)))
@@ -48,12 +50,17 @@ pub(super) fn export(settings: &SettingsArguments, arguments: &ExportArguments) 
             description.insert("exported".to_owned(), format!("{:.0}", jiff::Timestamp::now()).into());
             let identity = AccountIdentity::new(&info.account, cluster.id);
             let selector = AccountSelector::Id(info.account.id);
+            if reserves.covers(&root) {
+                reserves
+                    .check(&[(root.clone(), room::export_bytes(&*storage, &selector, None, false).await?)])?;
+            }
             let account = Account { storage, selector };
-            CompleteExport::new(account, identity, root, findings)?.run(description).await
+            CompleteExport::new(account, identity, root, findings)?.keeping(reserves).run(description).await
         };
         let exported: Result<_, ImportError> = exported.await;
         let exit = match &exported {
             Err(error) if error.is_retryable() => Exit::Unavailable,
+            Err(ImportError::NoRoom { .. }) => Exit::CannotCreate,
             Err(_) | Ok(_) => Exit::Data,
         };
         let exported = exported.or_exit(exit, format!("failed to export {name}"))?;

@@ -32,8 +32,9 @@ pub struct Reporter {
 impl Reporter {
     /// Starts with the findings about the list of accounts itself.
     pub fn begin(list: &AccountList, format: Format, mode: Mode) -> Self {
-        if format == Format::Table {
-            for finding in &list.findings {
+        for finding in &list.findings {
+            // JSON is printed at the end, when it is too late to add an option.
+            if format == Format::Table || finding.is_omission {
                 output::print_error(&finding_line(finding));
             }
         }
@@ -93,7 +94,8 @@ impl Reporter {
                     output::print_error(&format!("{address}: {}", finding_line(finding)));
                 }
                 if has_balance {
-                    printed = output::print(&report_line(address, &report));
+                    let omitted = omissions(&report).map(|line| format!("{address}: {line}"));
+                    printed = output::print(&(omitted.unwrap_or_default() + &report_line(address, &report)));
                 }
             }),
         }
@@ -121,6 +123,9 @@ impl Reporter {
                 output::print(&format!("{all:#}\n"))?;
             }
             Format::Table => {
+                if let Some(line) = omissions(&self.total) {
+                    output::print(&line)?;
+                }
                 if self.accounts != 1 {
                     output::print(&report_line(
                         &format!("total of {} accounts", self.accounts),
@@ -147,6 +152,13 @@ impl Reporter {
             failure.advise("each item is listed above; run the same command again to retry those that failed")
         })
     }
+}
+
+/// Returns the line of the summary that names what was not copied.
+fn omissions(report: &Report) -> Option<String> {
+    let omitted = report.findings.iter().filter(|finding| finding.is_omission);
+    let subjects: Vec<&str> = omitted.map(|finding| finding.subject.as_str()).collect();
+    (!subjects.is_empty()).then(|| format!("not copied: {}\n", subjects.join(", ")))
 }
 
 fn report_line(subject: &str, report: &Report) -> String {

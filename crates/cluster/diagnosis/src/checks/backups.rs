@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use mailstore::GroupId;
 use mailstore::ids::NodeId;
+use mailstore::ports::backup::KEY_REQUIRED;
 use topology::{BackupState, PredecessorCluster};
 
-use crate::fix::Fix;
+use crate::fix::{Fix, kubectl};
 use crate::problem::{Check, Problem};
 use crate::verdict::Diagnosis;
 use crate::{ClusterState, format_groups};
@@ -77,6 +78,8 @@ let advice =
                 "backups have stopped, queued mail is held, users without an account cannot log in and mail to unknown addresses is deferred, because a copy of this cluster uses the backup",
                 after_yielding(cluster),
             )
+} else if found.cause.contains(KEY_REQUIRED) {
+("backups need a key, because the disk is encrypted", create_key(cluster, found.first))
 } else {
 ("backups do not work", test_destination(cluster, found.first))
 };
@@ -194,6 +197,27 @@ fn held_mail(state: &BackupState) -> Option<Problem> {
 fn after_yielding(cluster: &Diagnosis) -> Fix {
     let Fix { advice, command, .. } = crate::remedy(&cluster.state.topology, |_| true);
     Fix::new(format!("If this cluster was reverted to a snapshot, {advice} {IF_NOT_REVERTED}"), command)
+}
+
+fn create_key(cluster: &Diagnosis, node: NodeId) -> Fix {
+    const FILE: &str = "/etc/facteur/backup.key";
+    const KEEP: &str = "Create a key, and keep a copy off site.";
+    let process = cluster.node_process(node);
+    if process.pod.is_some() {
+        let kubectl = kubectl(process.namespace.as_deref());
+        return Fix::new(
+            format!(
+                "{KEEP} Mount the Secret with `storage.secretFiles`, set `backup.key_file`, and run `helm upgrade`."
+            ),
+            format!(
+                "{kubectl} create secret generic facteur-backup-key --from-literal=key=\"$(openssl rand -hex 32)\""
+            ),
+        );
+    }
+    process.locally(
+        format!("{KEEP} Copy it to every storage node, set `backup.key_file = \"{FILE}\"`, and restart the nodes one at a time."),
+        format!("(umask 077; set -C; openssl rand -hex 32 > {FILE}) && chown facteur {FILE}"),
+    )
 }
 
 fn test_destination(cluster: &Diagnosis, node: NodeId) -> Fix {

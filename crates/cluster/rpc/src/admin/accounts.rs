@@ -121,6 +121,7 @@ impl Wire<proto::Account> for AccountInfo {
             aliases: self.aliases.to_wire(),
             home: account.backend.to_wire(),
             restoration: account.restoration.to_wire(),
+            import_complete: account.marks.is_import_complete(),
             login_rules: Some(self.login_rules.to_wire()),
             app_passwords: self.app_passwords.to_wire(),
             suspended_by_domain: self.is_suspended_by_domain,
@@ -135,8 +136,12 @@ impl Wire<proto::Account> for AccountInfo {
     }
 
     fn from_wire(wire: proto::Account) -> Result<Self, DecodeError> {
+        let mut marks = if wire.team { AccountMarks::TEAM } else { AccountMarks::default() };
+        if let Some(is_complete) = wire.import_complete {
+            marks.record_import(is_complete);
+        }
         let account = Account {
-            marks: if wire.team { AccountMarks::TEAM } else { AccountMarks::default() },
+            marks,
             state: state(wire.state(), wire.purge_after)?,
             id: Wire::from_wire(wire.id)?,
             address: Wire::from_wire(wire.address)?,

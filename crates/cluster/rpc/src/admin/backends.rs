@@ -17,5 +17,6 @@ oneofs! {
         Freeze(time) => HoldMillis(time as Millis),
         CutOver => TakeOver,
         RollBack => GiveBack,
+        RecordImport { is_complete } => ImportComplete(is_complete),
     };
 }

@@ -8,7 +8,7 @@ use crate::read;
 use crate::rows::Rows;
 use mailstore::account::{AccountState, Credentials, NewAccount, QuotaUsage};
 use mailstore::address::Address;
-use mailstore::backend::BackendAssignment;
+use mailstore::backend::{BackendAssignment, BackendChange};
 use mailstore::body_key::{BodyKey, BodyKeyNumber};
 use mailstore::border::{AccountMarks, BorderError};
 use mailstore::command::AccountCommand;
@@ -127,6 +127,9 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<
         AccountCommand::Purge => purge(work)?,
         AccountCommand::RenewUidValidity => mailbox::renew_uid_validity(work)?,
         AccountCommand::Numbering(command) => numbering::run(work, command)?,
+        AccountCommand::ChangeBackend(BackendChange::RecordImport { is_complete }) => {
+            work.profile.marks.record_import(*is_complete);
+        }
         AccountCommand::ChangeBackend(change) => {
             let now = work.counters.log_time;
             let backend = BackendAssignment::changed(work.profile.backend.as_ref(), change, now)?;

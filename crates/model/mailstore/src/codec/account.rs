@@ -64,6 +64,7 @@ oneofs! {
         Freeze(time) => HoldMillis(time as Milliseconds),
         CutOver => TakeOver,
         RollBack => GiveBack,
+        RecordImport { is_complete } => ImportComplete(is_complete),
     };
     BorderCommand => border_command::Kind in BorderCommand.kind, "border command" {
         SetSuspended(is_suspended) => SetSuspended(is_suspended),

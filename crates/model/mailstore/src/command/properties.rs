@@ -120,6 +120,9 @@ impl AccountCommand {
                 | BackendChange::CutOver
                 | BackendChange::RollBack,
             ) => Properties { is_for_logins: true, ..PLAIN },
+            Self::ChangeBackend(BackendChange::RecordImport { .. }) => {
+                Properties { feature_level: 17, ..PLAIN }
+            }
             Self::SetSuspended(is_suspended) => Properties { revokes: *is_suspended, ..PLAIN },
             Self::Remove { .. } | Self::DropShares(_) => Properties { revokes: true, ..PLAIN },
             Self::Members(MembersCommand::Change { removed, .. }) => {

@@ -18,6 +18,10 @@ use crate::time::{InternalDate, Timestamp};
 use crate::uid_set::UidSet;
 use crate::undelete::PointInTime;
 
+/// Why a node refuses to begin a destination. The doctor recognizes the problem by this text.
+pub const KEY_REQUIRED: &str =
+    "this node encrypts its disk, so it begins no new backup without `backup.key_file`";
+
 /// What the destination shows before a takeover.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ObservedDestination {

@@ -3,14 +3,14 @@
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use mailstore::time::Timestamp;
 use mailstore::{ClusterId, NodeId};
 
 use super::node_marker::NODES;
-use super::{CLUSTERS, MARKER, Repository, Writer, WriterId};
+use super::{CLUSTERS, Found, MARKER, Repository, Writer, WriterId};
 use crate::BackupKey;
 use crate::BackupLocation;
 use crate::error::{Error, Result};
@@ -29,6 +29,8 @@ pub struct Destination {
     pub location: BackupLocation,
     /// The encryption key.
     pub key: Option<BackupKey>,
+    /// Whether the node encrypts its disk. It then begins no destination without a key.
+    pub encrypts_disk: bool,
     /// The node's data directory.
     pub data_dir: PathBuf,
 }
@@ -37,14 +39,22 @@ impl Destination {
     /// Opens the repository, and creates it at a new destination. An existing one may be read-only.
     ///
     /// # Errors
-    /// [`Error::Vanished`] for a directory that has lost its backups, or as [`Repository::open`].
+    /// [`Error::Vanished`] for a directory that has lost its backups, [`Error::KeyRequired`], or as [`Repository::open`].
     pub async fn open(&self, cluster: ClusterId) -> Result<Repository> {
         let files = self.blocking(|this| {
             this.check_not_vanished()?;
             Ok(this.location.open()?)
         });
         let repository = Repository::of(files.await?, self.key.clone(), cluster);
+        if self.lacks_key() && matches!(repository.inspect().await?, Found::Nothing) {
+            return Err(Error::KeyRequired);
+        }
         repository.existing_or_created().await
+    }
+
+    /// Returns whether a new backup would be less private than the node's disk.
+    pub(super) fn lacks_key(&self) -> bool {
+        self.encrypts_disk && self.key.is_none()
     }
 
     /// Opens the repository for a node to write to, and writes that node's rank and marker.
@@ -162,6 +172,9 @@ impl Destination {
                 "backups are on the same file system as the data directory; is the share mounted?"
             );
         }
+        if let Err(error) = make_private(&directory.join(CLUSTERS)) {
+            tracing::warn!(%error, "failed to restrict the backup directory; other local users may be able to read it");
+        }
         if self.is_recorded(directory) {
             return Ok(());
         }
@@ -178,6 +191,17 @@ impl Destination {
         };
         write().map_err(|source| Error::io(&record, source))
     }
+}
+
+/// Closes a directory to other users, and with it the files that earlier versions wrote there under a wide umask.
+fn make_private(directory: &Path) -> io::Result<()> {
+    const OTHERS: u32 = 0o077;
+    let mode = fs::metadata(directory)?.mode();
+    if mode & OTHERS != 0 {
+        fs::set_permissions(directory, fs::Permissions::from_mode(mode & !OTHERS))?;
+        tracing::info!(directory = %directory.display(), "restricted the backup directory to its owner");
+    }
+    Ok(())
 }
 
 /// Returns the *place* in a node marker's name.

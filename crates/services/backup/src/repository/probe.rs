@@ -60,6 +60,7 @@ impl Destination {
         let repository = Repository::of(files, self.key.clone(), ClusterId([0; 16]));
         let checking = async {
             match repository.clone().existing().await {
+                Err(Error::NoRepository) if self.lacks_key() => Err(Error::KeyRequired),
                 Err(Error::NoRepository) => Ok(false),
                 existing => existing?.check_key_against_runs().await.map(|()| true),
             }

@@ -1,6 +1,7 @@
 //! A directory as destination: shared, unmounted, and probed.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use mailstore::GroupId;
@@ -15,6 +16,7 @@ fn destination(scratch: &Path, directory: &str) -> Destination {
     Destination {
         location: BackupLocation::Directory(scratch.join(directory)),
         key: Some(key()),
+        encrypts_disk: false,
         data_dir: scratch.to_owned(),
     }
 }
@@ -100,4 +102,42 @@ async fn probe_leaves_nothing_behind() {
         assert!(failure.contains(cause), "{failure}");
     }
     assert_eq!(entries(scratch.path()), 1);
+}
+
+fn assert_private(path: &Path) {
+    let mode = fs::metadata(path).expect("exists").permissions().mode();
+    assert_eq!(mode & 0o077, 0, "{}: {mode:o}", path.display());
+    for entry in fs::read_dir(path).into_iter().flatten() {
+        assert_private(&entry.expect("listed").path());
+    }
+}
+
+#[tokio::test]
+async fn backup_in_an_open_directory_is_private() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let clusters = scratch.path().join("share/clusters");
+    fs::create_dir_all(&clusters).expect("created");
+    fs::set_permissions(&clusters, fs::Permissions::from_mode(0o755)).expect("opened");
+    let share = destination(scratch.path(), "share");
+    save(&share.attach(CLUSTER, NodeId(1), Default::default()).await.expect("attached"))
+        .await
+        .expect("saved");
+    assert_private(&clusters);
+    assert_private(&scratch.path().join("share/facteur-backup"));
+}
+
+#[tokio::test]
+async fn encrypting_node_continues_a_plain_destination_but_begins_none() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let plain = Destination { key: None, ..destination(scratch.path(), "share") };
+    let encrypting = Destination { encrypts_disk: true, ..plain.clone() };
+    assert!(matches!(encrypting.open(CLUSTER).await, Err(Error::KeyRequired)));
+    assert!(encrypting.probe().await.expect_err("refused").contains("backup.key_file"));
+    assert_eq!(entries(&scratch.path().join("share")), 0);
+
+    plain.open(CLUSTER).await.expect("begun");
+    let repository = encrypting.attach(CLUSTER, NodeId(1), Default::default()).await.expect("continued");
+    save(&repository).await.expect("saved");
+    let with_key = Destination { encrypts_disk: true, ..destination(scratch.path(), "other") };
+    with_key.open(CLUSTER).await.expect("begun");
 }

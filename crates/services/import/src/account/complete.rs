@@ -26,7 +26,7 @@ use serde_json::{Map, Value};
 use crate::account::{Account, BATCH_MESSAGES};
 use crate::error::ImportError;
 use crate::files::write::create_private;
-use crate::files::{FileTarget, FileWriter, Layout, blocking, checksums, is_empty, refuse};
+use crate::files::{FileTarget, FileWriter, Layout, NodeReserves, blocking, checksums, is_empty, refuse};
 use crate::identity::AccountIdentity;
 use crate::report::{Finding, Report};
 use crate::target::{Mode, Target, Writer};
@@ -43,6 +43,7 @@ pub struct CompleteExport {
     root: PathBuf,
     maildir: FileTarget,
     spool: Spool,
+    reserves: NodeReserves,
     catalog: Catalog,
     ledger: Ledger,
     /// The entries of the written messages in `account.json`.
@@ -83,6 +84,7 @@ impl CompleteExport {
         Ok(Self {
             maildir: FileTarget::new(root.join("Maildir"), Layout::Maildir, identity),
             spool: Spool::new(&root),
+            reserves: NodeReserves::default(),
             account,
             root,
             catalog: Catalog::default(),
@@ -91,6 +93,12 @@ impl CompleteExport {
             queued: BTreeMap::new(),
             report: Report { findings, ..Report::default() },
         })
+    }
+
+    /// Makes the export stop before it takes a storage node's reserve.
+    #[must_use]
+    pub fn keeping(self, reserves: NodeReserves) -> Self {
+        Self { reserves, ..self }
     }
 
     /// Writes what can be read, and reports the rest. `description` is the caller's part of `account.json`.
@@ -272,6 +280,7 @@ impl CompleteExport {
             let batch = self.account.read(mailbox, uids, offset as usize).await?;
             Ok(find(&batch, uid, id)?.message.content.clone())
         };
+        let _claim = self.reserves.claim(&self.root, first.size.into())?;
         self.spool.fill(first.size, first.message.content.clone(), read).await
     }
 
@@ -283,6 +292,7 @@ impl CompleteExport {
         let copied = async {
             let Account { storage, selector } = &self.account;
             let read = async |offset: u32| Ok(storage.export_queued(selector, entry.number, offset).await?);
+            let _claim = self.reserves.claim(&self.root, entry.size.into())?;
             self.spool.fill(entry.size, Bytes::new(), read).await?;
             self.spool.move_to(self.root.join(&file)).await?;
             Ok::<_, ImportError>(entry.size)

@@ -11,8 +11,8 @@ use mailstore::time::InternalDate;
 use mailstore::{ModSeq, Uid, UidSet, UidValidity};
 
 use crate::error::ImportError;
-use crate::files::blocking;
 use crate::files::manifest::MailboxRecord;
+use crate::files::{MESSAGE_BYTES_MAX, blocking};
 use crate::imap::Uidls;
 use crate::report::Finding;
 use crate::source::{Alteration, Batches, Listing, Reader, SourceCounters, read_each};
@@ -24,8 +24,8 @@ const CHUNK_BYTES: usize = 1024 * 1024;
 
 /// The location of a message.
 pub(crate) trait Location: Clone + Send + Sync + 'static {
-    /// Reads the message; `None` if it has been deleted.
-    fn read(&self) -> Result<Option<Content>, ImportError>;
+    /// Reads the message; `None` if it has been deleted. Fails without holding one that is much larger than `bytes_max`.
+    fn read(&self, bytes_max: u64) -> Result<Option<Content>, ImportError>;
 
     /// Returns whether a server has recorded the UIDL that it gave to the message, instead of computing it.
     fn has_recorded_uidl(&self) -> bool;
@@ -71,6 +71,7 @@ struct FileReader<L> {
     own_validity: Option<UidValidity>,
     /// The UIDLs that replace those in the files.
     uidls: BTreeMap<Uid, Uidl>,
+    bytes_max: u64,
 }
 
 impl<L: Location> MailboxInventory<L> {
@@ -100,6 +101,7 @@ impl<L: Location> MailboxInventory<L> {
             doubt: self.doubt,
             own_validity: self.uid_validity,
             uidls: BTreeMap::new(),
+            bytes_max: MESSAGE_BYTES_MAX,
         }))
     }
 
@@ -151,6 +153,10 @@ impl<L: Location> Reader for FileReader<L> {
         self.numbers
     }
 
+    fn limit_size(&mut self, bytes_max: u64) {
+        self.bytes_max = bytes_max;
+    }
+
     async fn use_uidls(&mut self, uidls: &Uidls) -> Result<(), ImportError> {
         let lost;
         (self.uidls, lost) = match uidls {
@@ -181,9 +187,10 @@ impl<L: Location> Reader for FileReader<L> {
         let wanted = self.messages.iter().filter(|(uid, _)| uids.contains(**uid));
         let wanted: Vec<_> = wanted.map(|(uid, one)| (*uid, one.clone())).collect();
         let mut wanted = wanted.into_iter();
+        let bytes_max = self.bytes_max;
         while wanted.len() > 0 {
             let chunk;
-            (chunk, wanted) = blocking(move || Ok((read_chunk(&mut wanted), wanted))).await?;
+            (chunk, wanted) = blocking(move || Ok((read_chunk(&mut wanted, bytes_max), wanted))).await?;
             for (uid, flags, content) in chunk {
                 match content {
                     Ok(Some(mut content)) => {
@@ -202,13 +209,13 @@ impl<L: Location> Reader for FileReader<L> {
 
 type Chunk = Vec<(Uid, NamedFlags, Result<Option<Content>, ImportError>)>;
 
-fn read_chunk<L: Location>(wanted: &mut impl Iterator<Item = (Uid, Listed<L>)>) -> Chunk {
+fn read_chunk<L: Location>(wanted: &mut impl Iterator<Item = (Uid, Listed<L>)>, bytes_max: u64) -> Chunk {
     let mut chunk = Vec::new();
     let mut bytes = 0;
     while bytes < CHUNK_BYTES
         && let Some((uid, listed)) = wanted.next()
     {
-        let content = listed.location.read();
+        let content = listed.location.read(bytes_max);
         bytes += content.iter().flatten().map(|content| content.bytes.len()).sum::<usize>();
         chunk.push((uid, listed.flags, content));
     }

@@ -20,7 +20,7 @@ use crate::files::extras::ExtrasWriter;
 use crate::files::layout::Layout;
 use crate::files::manifest::{Line, MANIFEST, MailboxRecord, Manifest};
 use crate::files::write::{MailboxFiles, is_temporary, make_private};
-use crate::files::{blocking, walk};
+use crate::files::{NodeReserves, blocking, walk};
 use crate::identity::AccountIdentity;
 use crate::maildir::MaildirFiles;
 use crate::mbox::MboxFile;
@@ -35,7 +35,7 @@ const UNVERIFIED: &str = "from an export without a manifest, and not verified as
 
 /// An account that is written as Maildirs or mbox files.
 #[derive(Clone, Debug)]
-pub struct FileTarget(Arc<Export>);
+pub struct FileTarget(Arc<Export>, NodeReserves);
 
 #[derive(Debug)]
 struct Export {
@@ -51,13 +51,22 @@ impl FileTarget {
     /// Returns a target that writes `account` to `root`, which must be missing, empty, or an earlier export of the account.
     #[must_use]
     pub fn new(root: PathBuf, layout: Layout, account: AccountIdentity) -> Self {
-        Self(Arc::new(Export {
-            manifest: Mutex::new(Manifest::new(account.address.to_string(), layout)),
-            lock: Mutex::default(),
-            root,
-            layout,
-            account,
-        }))
+        Self(
+            Arc::new(Export {
+                manifest: Mutex::new(Manifest::new(account.address.to_string(), layout)),
+                lock: Mutex::default(),
+                root,
+                layout,
+                account,
+            }),
+            NodeReserves::default(),
+        )
+    }
+
+    /// Makes the target stop before it takes a storage node's reserve.
+    #[must_use]
+    pub fn keeping(self, reserves: &NodeReserves) -> Self {
+        Self(self.0, reserves.clone())
     }
 
     /// Returns the layout of the export that a directory holds, if it holds one.

@@ -208,13 +208,32 @@ pub(crate) fn metadata(path: &Path) -> io::Result<Metadata> {
 
 /// Reads a regular file. It stops one byte after [`MESSAGE_BYTES_MAX`], which lets the caller notice the excess.
 pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
+    let (file, size) = open(path)?;
+    let mut bytes = Vec::with_capacity(usize::try_from(size.min(MESSAGE_BYTES_MAX)).unwrap_or(0));
+    file.take(MESSAGE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// Returns the digests of a regular file's pieces, by which files of any size can be compared.
+pub(crate) fn digests(path: &Path) -> io::Result<Vec<u8>> {
+    const PIECE_BYTES: u64 = 1024 * 1024;
+    let (file, _) = open(path)?;
+    let mut digests = Vec::new();
+    let mut piece = Vec::new();
+    while (&file).take(PIECE_BYTES).read_to_end(&mut piece)? > 0 {
+        digests.extend(crate::state::digest(&piece).to_be_bytes());
+        piece.clear();
+    }
+    Ok(digests)
+}
+
+/// Opens a regular file, and returns its size.
+fn open(path: &Path) -> io::Result<(File, u64)> {
     let found = metadata(path)?;
     if !found.is_file() {
         return Err(io::Error::other("not a regular file"));
     }
-    let mut bytes = Vec::with_capacity(usize::try_from(found.len().min(MESSAGE_BYTES_MAX)).unwrap_or(0));
-    File::open(path)?.take(MESSAGE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    Ok(bytes)
+    Ok((File::open(path)?, found.len()))
 }
 
 /// Reads a text file of a mail server without a byte order mark and with LF line endings; `None` if it does not exist.

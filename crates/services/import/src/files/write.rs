@@ -28,6 +28,11 @@ pub(crate) trait MailboxFiles: Send {
 
     fn update(&mut self, flags: &[(Uid, NamedFlags)], gone: &UidSet) -> io::Result<()>;
 
+    /// Returns the disk space that [`finish`](Self::finish) needs for a new copy of the messages.
+    fn rewrite_bytes(&self, _uid_next: Option<Uid>) -> u64 {
+        0
+    }
+
     fn finish(&mut self, uid_next: Option<Uid>) -> io::Result<()>;
 
     /// Removes the mailbox with its messages.

@@ -104,6 +104,11 @@ impl Connection {
         self.end(name, &tag).await
     }
 
+    /// Discards longer literals from now on.
+    pub(crate) fn limit_literals(&mut self, bytes_max: u64) {
+        self.wire.literal_bytes_max = Some(bytes_max);
+    }
+
     /// Waits for a command to complete.
     pub(crate) async fn end(&mut self, name: &'static str, tag: &str) -> Result<Completion, ImportError> {
         let mut values = Vec::new();

@@ -22,6 +22,8 @@ pub(crate) struct Fetched {
     pub(crate) saved: Option<Timestamp>,
     pub(crate) size: Option<u64>,
     pub(crate) bytes: Option<Bytes>,
+    /// Whether the content was discarded because of its size.
+    pub(crate) is_oversized: bool,
     /// X-GM-MSGID
     pub(crate) gmail_id: Option<u64>,
     /// X-GM-LABELS
@@ -54,6 +56,7 @@ impl Fetched {
             saved: saved.and_then(|date| Some(Timestamp(u64::try_from(date.seconds).ok()? * 1000))),
             size: item("RFC822.SIZE").and_then(Value::number),
             bytes: bytes("BODY[]").cloned(),
+            is_oversized: item("BODY[]") == Some(&Value::Oversized),
             gmail_id: item("X-GM-MSGID").and_then(Value::number),
             gmail_labels: labels.iter().filter_map(Value::bytes).cloned().collect(),
         })

@@ -38,7 +38,7 @@ impl Listed {
             // A mailbox may be called NIL.
             name: match name {
                 Value::Atom(name) | Value::Text(name) => name.clone(),
-                Value::List(_) => return None,
+                Value::List(_) | Value::Oversized => return None,
             },
         })
     }

@@ -42,6 +42,7 @@ pub(super) struct MailboxReader {
     lost_uidls: Option<Finding>,
     /// Whether this is Gmail's "All Mail", from which only messages in no other mailbox are read.
     is_gmail_archive: bool,
+    bytes_max: u64,
 }
 
 /// How the POP3 UIDLs of a mailbox's messages are determined.
@@ -88,6 +89,7 @@ impl MailboxReader {
             uidls: KnownUidls::None,
             lost_uidls: None,
             is_gmail_archive,
+            bytes_max: u64::MAX,
         };
         reader.uidls = reader.load_uidls(uidls).await?;
         Ok(reader)
@@ -212,9 +214,14 @@ impl MailboxReader {
             }
             match self.connection()?.next().await? {
                 Response::Untagged(values) => {
-                    if let Some(fetched) = Fetched::of(&values)
-                        && let Some(arrival) =
-                            self.message(&fetched).filter(|(message, _)| has_header(&message.content))
+                    let Some(fetched) = Fetched::of(&values) else { continue };
+                    if fetched.is_oversized {
+                        order
+                            .batches
+                            .report_unreadable(fetched.uid, ImportError::TooLarge { max: self.bytes_max });
+                        order.put(fetched.uid, None).await;
+                    } else if let Some(arrival) =
+                        self.message(&fetched).filter(|(message, _)| has_header(&message.content))
                     {
                         order.put(fetched.uid, Some(arrival)).await;
                     }
@@ -253,6 +260,10 @@ impl MailboxReader {
                 // It was expunged in the meantime.
                 return Ok(None);
             };
+            if fetched.is_oversized {
+                refusal = ImportError::TooLarge { max: self.bytes_max };
+                break;
+            }
             if let Some(arrival) = self.message(&fetched) {
                 return Ok(Some(arrival));
             }
@@ -270,6 +281,13 @@ impl Reader for MailboxReader {
 
     fn has_reliable_uids(&self) -> bool {
         true
+    }
+
+    fn limit_size(&mut self, bytes_max: u64) {
+        self.bytes_max = bytes_max;
+        if let Some(connection) = &mut self.connection {
+            connection.limit_literals(bytes_max);
+        }
     }
 
     async fn list(&mut self, since: Option<ModSeq>) -> Result<Listing, ImportError> {

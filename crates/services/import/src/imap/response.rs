@@ -18,6 +18,8 @@ pub(crate) enum Value {
     Text(Bytes),
     /// A parenthesized list.
     List(Vec<Value>),
+    /// A literal that was discarded because of its size.
+    Oversized,
 }
 
 /// The condition of a tagged or untagged status response.
@@ -56,7 +58,7 @@ impl Value {
         match self {
             Self::Atom(name) if name.eq_ignore_ascii_case(b"NIL") => None,
             Self::Atom(bytes) | Self::Text(bytes) => Some(bytes),
-            Self::List(_) => None,
+            Self::List(_) | Self::Oversized => None,
         }
     }
 
@@ -64,7 +66,7 @@ impl Value {
     pub(crate) fn items(&self) -> &[Value] {
         match self {
             Self::List(values) => values,
-            Self::Atom(_) | Self::Text(_) => &[],
+            Self::Atom(_) | Self::Text(_) | Self::Oversized => &[],
         }
     }
 
@@ -142,7 +144,7 @@ pub(crate) async fn read_values(
         let Some(length) = length else {
             return Ok(lists.finish());
         };
-        lists.add(Value::Text(wire.bytes(stream, length).await?));
+        lists.add(wire.literal(stream, length).await?.map_or(Value::Oversized, Value::Text));
         line = wire.line(stream).await?;
     }
 }

@@ -18,7 +18,7 @@ use crate::error::ImportError;
 use crate::files::inventory::{Records, path_of};
 use crate::files::reader::{Content, Listed, Location, MailboxInventory};
 use crate::files::walk::{self, Walk};
-use crate::files::{MESSAGE_BYTES_MAX, TOO_LARGE, blocking};
+use crate::files::{blocking, check_length};
 use crate::flags;
 use crate::maildir::metadata::{KEYWORDS, MaildirMetadata};
 use crate::maildir::name::{self, Exported, base};
@@ -169,7 +169,7 @@ fn distinct(paths: BTreeSet<PathBuf>, walk: &mut Walk) -> Vec<PathBuf> {
     paths.sort_by(|(one, _), (other, _)| other.cmp(one));
     let mut by_content = BTreeMap::new();
     for (_, path) in paths {
-        let content = walk::read(&path).unwrap_or_else(|_| path.as_os_str().as_encoded_bytes().to_vec());
+        let content = walk::digests(&path).unwrap_or_else(|_| path.as_os_str().as_encoded_bytes().to_vec());
         let first: &PathBuf = by_content.entry(digest(&content)).or_insert_with(|| path.clone());
         if *first != path {
             walk.report(Finding::notice(path.display(), format!("an identical copy of {}", first.display())));
@@ -224,9 +224,9 @@ impl Location for MessageFile {
         self.uidl.is_some()
     }
 
-    fn read(&self) -> Result<Option<Content>, ImportError> {
+    fn read(&self, bytes_max: u64) -> Result<Option<Content>, ImportError> {
         let name = self.path.file_name().unwrap_or_default().as_encoded_bytes();
-        let Some((bytes, seconds)) = self.read_or_follow(base(name))? else {
+        let Some((bytes, seconds)) = self.read_or_follow(base(name), bytes_max)? else {
             return Ok(None);
         };
         let exported = Exported::parse(name);
@@ -234,7 +234,7 @@ impl Location for MessageFile {
         let bytes = if exported.is_some_and(|exported| exported.size == bytes.len() as u64) {
             bytes.into()
         } else {
-            let bytes = plain(bytes)?;
+            let bytes = plain(bytes, bytes_max)?;
             let status = is_thunderbird(&self.path).then(|| Status::of_thunderbird(&bytes)).flatten();
             let bytes = with_crlf(status.map(|status| status.strip(&bytes)).unwrap_or(bytes));
             if name::field(name, "S=").is_some_and(|size: usize| bytes.len() < size) {
@@ -255,12 +255,10 @@ impl Location for MessageFile {
 
 impl MessageFile {
     /// Reads the file with its modification time, under its new name if its flags have changed. `None`: it is gone.
-    fn read_or_follow(&self, base: &[u8]) -> Result<Option<(Vec<u8>, i64)>, ImportError> {
+    fn read_or_follow(&self, base: &[u8], bytes_max: u64) -> Result<Option<(Vec<u8>, i64)>, ImportError> {
         let read = |path: &Path| {
             let found = walk::metadata(path).map_err(ImportError::file(path))?;
-            if found.len() > MESSAGE_BYTES_MAX {
-                return Err(TOO_LARGE);
-            }
+            check_length(found.len(), bytes_max)?;
             Ok((walk::read(path).map_err(ImportError::file(path))?, found.mtime()))
         };
         match read(&self.path) {

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use crate::error::ImportError;
 use crate::files::inventory::{Candidate, InventoryBuilder, Records, path_of, read_subscriptions};
 use crate::files::reader::{Content, Listed, Location, MailboxInventory};
-use crate::files::{MESSAGE_BYTES_MAX, TOO_LARGE, blocking, walk};
+use crate::files::{blocking, check_length, walk};
 use crate::mbox::scan::{Contents, Entry, is_takeout, scan};
 use crate::mbox::separator::Sender;
 use crate::mbox::status::Writer;
@@ -245,12 +245,10 @@ impl Location for InFile {
         matches!(self.entry.writer, Writer::Facteur(_))
     }
 
-    fn read(&self) -> Result<Option<Content>, ImportError> {
+    fn read(&self, bytes_max: u64) -> Result<Option<Content>, ImportError> {
         let entry = &self.entry;
         let length = self.entry.end - self.entry.start;
-        if length > MESSAGE_BYTES_MAX {
-            return Err(TOO_LARGE);
-        }
+        check_length(length, bytes_max)?;
         let mut text = Vec::new();
         let read = File::open(&self.path).and_then(|mut file| {
             file.seek(SeekFrom::Start(entry.start))?;

@@ -104,6 +104,10 @@ impl MboxFile {
         }
     }
 
+    fn is_current(&self, uid_next: Option<Uid>) -> bool {
+        !self.is_changed && (self.messages.is_empty() || uid_next <= self.uid_next)
+    }
+
     /// Returns the value of `X-IMAPbase`: UIDVALIDITY, the last assigned UID, and all keywords.
     fn base(&self, uid_next: Option<Uid>) -> String {
         let keywords = self.messages.values().flat_map(|message| match message {
@@ -165,8 +169,18 @@ impl MailboxFiles for MboxFile {
         Ok(())
     }
 
+    fn rewrite_bytes(&self, uid_next: Option<Uid>) -> u64 {
+        /// Covers a message's separator line and status fields.
+        const MESSAGE_OVERHEAD_BYTES: u64 = 512;
+        if self.is_current(uid_next) {
+            return 0;
+        }
+        let contents: u64 = self.old.iter().chain(&self.spool).map(|(_, size)| *size).sum();
+        contents + self.messages.len() as u64 * MESSAGE_OVERHEAD_BYTES
+    }
+
     fn finish(&mut self, uid_next: Option<Uid>) -> io::Result<()> {
-        if !self.is_changed && (self.messages.is_empty() || uid_next <= self.uid_next) {
+        if self.is_current(uid_next) {
             return Ok(());
         }
         replace_with(&self.path, |file| {

@@ -52,7 +52,9 @@ impl MoveOptions {
         left_out
     }
 
-    fn excludes(&self, name: &str) -> bool {
+    /// Returns whether `--exclude` matches a mailbox.
+    #[must_use]
+    pub fn excludes(&self, name: &str) -> bool {
         self.excluded.iter().any(|pattern| pattern.matches(name))
     }
 

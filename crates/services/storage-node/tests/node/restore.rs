@@ -112,6 +112,7 @@ impl Site {
             destination: Destination {
                 location: BackupLocation::Directory(directory.path().join("backups")),
                 key: None,
+                encrypts_disk: false,
                 data_dir: directory.path().to_owned(),
             },
             interval: DAY,

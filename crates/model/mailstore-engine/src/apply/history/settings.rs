@@ -2,6 +2,7 @@
 
 use crate::apply::workspace::Workspace;
 use crate::read;
+use mailstore::backend::BackendChange;
 use mailstore::border::BorderCommand;
 use mailstore::command::{AccountCommand, Command, MailboxCommand};
 use mailstore::error::TableError;
@@ -91,6 +92,7 @@ fn of_account(work: &Workspace<'_>, command: &AccountCommand) -> Option<Item> {
         Plain::SetLimits(_) | Plain::ChangeLimits(_) | Plain::SwapStorageLimit { .. } => {
             account("quota changed")
         }
+        Plain::ChangeBackend(BackendChange::RecordImport { .. }) => return None,
         Plain::ChangeBackend(_) => account("state of its migration changed"),
         Border(BorderCommand::SwitchProtocols { switch, .. })
         | Support(SupportCommand::SwitchProtocols { switch, .. }) => of_switch(*switch),

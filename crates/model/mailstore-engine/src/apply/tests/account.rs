@@ -93,6 +93,9 @@ fn each_backend_change_ends_sessions() {
         assert!(version(&fixture) > before);
     }
     assert_eq!(fixture.run(step(BackendChange::CutOver)), Err(Rejection::AccountState));
+    let before = version(&fixture);
+    assert_eq!(fixture.run(step(BackendChange::RecordImport { is_complete: true })), Ok(Reply::Done));
+    assert_eq!(version(&fixture), before, "the record of an import ends no session");
 }
 
 #[test]

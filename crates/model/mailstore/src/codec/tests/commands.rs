@@ -197,6 +197,7 @@ fn backend_change() -> impl Strategy<Value = BackendChange> {
         any::<u64>().prop_map(|millis| BackendChange::Freeze(Duration::from_millis(millis))),
         Just(BackendChange::CutOver),
         Just(BackendChange::RollBack),
+        any::<bool>().prop_map(|is_complete| BackendChange::RecordImport { is_complete }),
     ]
 }
 

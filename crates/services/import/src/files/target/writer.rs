@@ -22,6 +22,9 @@ use crate::source::{Reader, SourceCounters};
 use crate::target::{Added, Mode, Outcome, Writer};
 use crate::uids;
 
+/// The disk space that a file can take beyond its size.
+const BLOCK_BYTES: u64 = 4096;
+
 pub(crate) struct FileWriter {
     target: FileTarget,
     mailbox: ImportedMailbox,
@@ -85,6 +88,8 @@ impl FileWriter {
             record.before_restore = uids::written(&before_restore.intersection(&present));
             manifest.append(&export.root, Line::Mailbox(key, Some(record)))
         };
+        let rewrite_bytes = self.files.as_ref().map_or(0, |files| files.lock().rewrite_bytes(uid_next));
+        let _claim = self.target.1.claim(&self.target.0.root, rewrite_bytes)?;
         self.change(finish).await?;
         self.files = None;
         Ok(())
@@ -127,7 +132,10 @@ impl Writer for FileWriter {
             return Ok(Added::default());
         };
         let unverified = self.unverified.clone();
+        let FileTarget(export, reserves) = self.target.clone();
         blocking(move || {
+            let needed: u64 = messages.iter().map(|message| message.content.len() as u64 + BLOCK_BYTES).sum();
+            let _claim = reserves.claim(&export.root, needed)?;
             let mut files = files.lock();
             let mut added = Added::default();
             for message in &messages {
