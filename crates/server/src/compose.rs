@@ -10,6 +10,7 @@ mod certificate_check;
 pub(crate) mod checks;
 pub mod clients;
 pub mod connections;
+mod enrolment;
 mod external_auth;
 mod fencing;
 mod frontends;

@@ -1,6 +1,10 @@
 //! The process's certificates: client-facing, and for mTLS within the cluster.
 
+mod fetching;
+mod issuing;
 mod renewal;
+#[cfg(test)]
+mod renewal_tests;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -12,19 +16,19 @@ use host::exit::{Exit, Failure, OrExit};
 use log_lines::with_causes;
 use parking_lot::Mutex;
 use rpc::{CertificateView, SettingDigest};
-use rustix::fs::Access;
 use settings::{Settings, TlsVersion};
 use tls::{
     CertificateFiles, CertificateProblem, Clock, ClusterFiles, ClusterTls, Lifetime, LocalCa, MailServer,
     MailServerOptions, NodeName, OldestVersion, PeerIdentity, Role, StoredCertificate, TlsError,
 };
 
+use crate::ca_files::CaFiles;
 use crate::cluster_keys::ClusterKeys;
 use crate::diagnostics::{self, CertificateSetting};
 use renewal::LoggedWarnings;
 
-/// Subdirectory of the data directory for issued certificates when the CA directory is read-only.
-const ISSUED_DIRECTORY: &str = "issued";
+/// The file stem of the certificate that mail clients see.
+const SERVER_STEM: &str = "server";
 
 /// The certificate sources and the certificates in use. Cheap to clone.
 #[derive(Clone)]
@@ -33,8 +37,8 @@ pub struct Certificates {
 }
 
 struct Inner {
-    directory: PathBuf,
-    /// `None` if the CA key is kept elsewhere, as it should be in a multi-machine cluster.
+    files: CaFiles,
+    /// `None` if the process does not have the CA key.
     authority: Mutex<Option<Arc<LocalCa>>>,
     /// The externally issued certificate, if configured.
     given: Option<CertificateFiles>,
@@ -72,7 +76,16 @@ impl Certificates {
         is_networked: bool,
         clock: Clock,
     ) -> Result<Self, Failure> {
-        let directory = data.join(&settings.tls.ca_dir);
+        Self::with_files(settings, CaFiles::new(&settings.tls.ca_dir, data.path()), is_networked, clock)
+    }
+
+    fn with_files(
+        settings: &Settings,
+        files: CaFiles,
+        is_networked: bool,
+        clock: Clock,
+    ) -> Result<Self, Failure> {
+        let directory = &files.directory;
         let certificate = directory.join("ca.pem").exists();
         let key = directory.join("ca.key").exists();
         let authority = match (certificate, key) {
@@ -83,23 +96,16 @@ impl Certificates {
                 return Err(Failure::new(Exit::Config, line)
                     .advise("put it back, or remove ca.key to create a new CA"));
             }
-            (false, false) if is_networked => return Err(no_authority(&directory)),
+            (false, false) if is_networked => return Err(no_authority(directory)),
             _ => {
-                let opened = LocalCa::open(&directory, clock.now());
-                let opened = opened.or_exit(Exit::CannotCreate, directory.display())?;
-                // A mounted Secret may be read-only.
-                let writable = rustix::fs::access(&directory, Access::WRITE_OK).is_ok();
-                Some(Arc::new(if writable {
-                    opened
-                } else {
-                    opened.issuing_to(data.private(ISSUED_DIRECTORY)?)
-                }))
+                LocalCa::open(directory, clock.now()).or_exit(Exit::CannotCreate, directory.display())?;
+                Some(Arc::new(files.authority().or_exit(Exit::CannotCreate, directory.display())?))
             }
         };
         let tls = &settings.tls;
         let given = tls.cert_file.clone().zip(tls.key_file.clone());
         let inner = Inner {
-            directory,
+            files,
             authority: Mutex::new(authority),
             given: given.map(|(chain, key)| CertificateFiles { chain, key }),
             oldest_version: match tls.min_version {
@@ -130,8 +136,8 @@ impl Certificates {
     /// Returns the cluster secret. Only a process that has the CA key may create it.
     pub fn keys(&self) -> Result<ClusterKeys, Failure> {
         let keys = match self.authority() {
-            Some(_) => ClusterKeys::open(&self.inner.directory),
-            None => ClusterKeys::read(&self.inner.directory),
+            Some(_) => ClusterKeys::open(&self.inner.files.directory),
+            None => ClusterKeys::read(&self.inner.files.directory),
         }?;
         self.inner.in_use.lock().keys = Some(keys.fingerprint());
         Ok(keys)
@@ -162,10 +168,7 @@ impl Certificates {
                 let stored = self.mail_certificate(&authority, host);
                 stored.or_exit(Exit::CannotCreate, "client-facing certificate")?.files
             }
-            (None, None) => CertificateFiles {
-                chain: inner.directory.join("server.pem"),
-                key: inner.directory.join("server.key"),
-            },
+            (None, None) => inner.files.certificate(SERVER_STEM),
         };
         let server = MailServer::load(MailServerOptions {
             oldest_version: inner.oldest_version,
@@ -205,17 +208,14 @@ impl Certificates {
         if let Some((_, cluster)) = in_use.cluster.iter().find(|(known, _)| *known == identity) {
             return Ok(Arc::clone(cluster));
         }
-        let node = &identity.node;
-        let file = |extension| inner.directory.join(format!("{role}-{node}.{extension}"));
         let own = match self.authority() {
             Some(authority) => {
                 let stored = authority.role_certificate(&identity, inner.clock.now());
                 stored.or_exit(Exit::CannotCreate, &identity)?.files
             }
-            None => CertificateFiles { chain: file("pem"), key: file("key") },
+            None => inner.files.certificate(&stem(&identity)),
         };
-        let files =
-            ClusterFiles { authorities: inner.directory.join("ca.pem"), chain: own.chain, key: own.key };
+        let files = ClusterFiles { authorities: inner.files.authorities(), chain: own.chain, key: own.key };
         let cluster = Arc::new(load_cluster_certificate(files, &identity, inner.clock.clone())?);
         in_use.cluster.push((identity, Arc::clone(&cluster)));
         Ok(cluster)
@@ -267,6 +267,11 @@ impl Certificates {
             is_overdue: lifetime.is_overdue(now),
         })
     }
+}
+
+/// Returns the file stem of a process's certificate.
+fn stem(identity: &PeerIdentity) -> String {
+    format!("{}-{}", identity.role, identity.node)
 }
 
 /// Loads the certificate with which a process acts as `identity`.
@@ -323,7 +328,8 @@ fn unusable(files: &CertificateFiles, named_by: CertificateSetting, error: &TlsE
 
 fn no_authority(directory: &std::path::Path) -> Failure {
     Failure::new(Exit::Config, format!("{}: no cluster CA found", directory.display())).advise(
-        "create one with `facteur pki init`, then a certificate for each process with `facteur pki issue`",
+        "run `facteur node invite` on a storage node and `facteur join` here; or create a CA with `facteur pki init`, then \
+         a certificate for each process with `facteur pki issue`",
     )
 }
 

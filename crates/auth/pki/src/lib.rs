@@ -7,8 +7,10 @@
 
 #![deny(missing_docs)]
 
+mod ca_files;
 mod certificates;
 pub mod cluster_keys;
 pub mod diagnostics;
 
+pub use ca_files::CaFiles;
 pub use certificates::{Certificates, load_cluster_certificate};

@@ -21,6 +21,7 @@ use super::addresses::Addresses;
 use super::certificate_check::CertificateCheck;
 use super::checks::{Checks, Launch, OwnReport, RestartCheck, StatusPage};
 use super::clients::Clients;
+use super::enrolment::Enrolment;
 use super::frontends::{Frontends, StorageAccess};
 use super::health::{ClusterView, Phase, ReplicasCell, SharedPhase, health};
 use super::listeners::Listeners;
@@ -114,12 +115,13 @@ impl Server {
         tasks.spawn_until_stopped(restart.clone().watch(metrics.clone()));
         let own = OwnReport::new(&context, storage.as_ref(), &clients, listening, restart, metrics.clone())?;
         let checks = Arc::new(Checks::new(own, access.known().clone(), topology_clients.clone()));
+        let enrolment = Arc::new(Enrolment::new(&context, access.clone(), launch.settings_file.as_deref()));
         if let Some(storage) = &storage {
             fencing::consult(&context, storage, &access).await?;
             opened.get_or_init(|| storage.replicas.clone());
             let local = LocalTopology(storage.topology_handler());
             topology_clients.set_local(context.name.as_str(), Arc::new(local));
-            offer.replace(storage.services(&context.address_book, checks.clone()));
+            offer.replace(storage.services(&context.address_book, checks.clone(), enrolment.clone()));
         }
         if context.topology.nodes.is_empty() && storage.is_none() {
             wait_for_topology(&access).await;
@@ -141,7 +143,7 @@ impl Server {
             administration,
         };
         server.start_replicas(progress);
-        server.serve_administration(&admin, std::mem::take(&mut listeners.api), &checks, &page)?;
+        server.serve_administration(&admin, std::mem::take(&mut listeners.api), &checks, &page, enrolment)?;
         server.send_heartbeats(checks);
         server.maintain()?;
         server.frontends.serve(listeners, &mut server.tasks);

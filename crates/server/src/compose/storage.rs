@@ -166,8 +166,14 @@ impl Storage {
     }
 
     /// Returns the gRPC services for other cluster processes.
-    pub fn services(&self, book: &AddressBook, checks: Arc<dyn ProcessChecks>) -> Services {
+    pub fn services(
+        &self,
+        book: &AddressBook,
+        checks: Arc<dyn ProcessChecks>,
+        enrolment: Arc<dyn rpc::EnrolmentHandler>,
+    ) -> Services {
         let mut services = Services::default();
+        services.add_enrolment(enrolment);
         services.add_process_checks(checks);
         services.add_addresses(book.clone());
         services.add_links(super::links::addresses(self.replicas.topology_cache().clone()));

@@ -17,6 +17,7 @@ mod choices;
 mod destination;
 mod document;
 mod duration;
+pub mod edit;
 mod fixed;
 mod ignored;
 mod layers;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use log_lines::with_causes;
 use tls::{LocalCa, Reload, TlsError};
 
-use super::{Certificates, InUse};
+use super::{Certificates, InUse, SERVER_STEM, stem};
 use crate::cluster_keys::ClusterKeys;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -82,7 +82,7 @@ impl Certificates {
     pub fn new_keys(&self) -> Option<ClusterKeys> {
         let known = self.inner.in_use.lock().keys?;
         let mut warnings = self.inner.warnings.lock();
-        match ClusterKeys::read(&self.inner.directory) {
+        match ClusterKeys::read(&self.inner.files.directory) {
             Ok(keys) => {
                 warnings.failures.remove("sessions");
                 let fingerprint = keys.fingerprint();
@@ -97,10 +97,12 @@ impl Certificates {
         }
     }
 
-    /// Rereads the CA. Its key may have been removed, in which case certificates are renewed externally.
-    fn authority_now(&self) -> Option<LocalCa> {
-        let known = self.authority()?;
-        let read = known.reopen();
+    /// Rereads the CA. Its key may have been added, or removed, in which case certificates are renewed externally.
+    pub(super) fn authority_now(&self) -> Option<LocalCa> {
+        if self.authority().is_none() && !self.inner.files.has_ca_key() {
+            return None;
+        }
+        let read = self.inner.files.authority();
         self.inner.warnings.lock().record("authority", read)
     }
 
@@ -115,6 +117,9 @@ impl Certificates {
         let taken = match renewed {
             Some(Ok(stored)) => server.reload_from(&[stored.files]),
             Some(Err(error)) => server.reload_if_changed().and(Err(error)),
+            None if self.inner.given.is_none() && self.authority().is_none() => {
+                server.reload_from(&[self.inner.files.certificate(SERVER_STEM)])
+            }
             None => server.reload_if_changed(),
         };
         self.taken("mail", taken)
@@ -123,10 +128,14 @@ impl Certificates {
     fn refresh_cluster(&self, in_use: &InUse, authority: Option<&LocalCa>) -> Reload {
         let mut outcome = Reload::Unchanged;
         for (identity, cluster) in &in_use.cluster {
+            cluster.trust_from(&self.inner.files.authorities());
             let renewed = authority.map(|local| local.role_certificate(identity, self.inner.clock.now()));
             let taken = match renewed {
                 Some(Ok(stored)) => cluster.reload_from(&stored.files),
                 Some(Err(error)) => cluster.reload_if_changed().and(Err(error)),
+                None if self.authority().is_none() => {
+                    cluster.reload_from(&self.inner.files.certificate(&stem(identity)))
+                }
                 None => cluster.reload_if_changed(),
             };
             if self.taken(identity.role.as_str(), taken) == Reload::Replaced {

@@ -34,6 +34,7 @@ impl Server {
         api: Vec<Socket>,
         checks: &Arc<Checks>,
         page: &StatusPage,
+        enrolment: Arc<dyn rpc::EnrolmentHandler>,
     ) -> Result<(), Failure> {
         let Some(storage) = &self.storage else {
             return Ok(());
@@ -62,6 +63,7 @@ impl Server {
             gauges::observe_silence(metrics, Arc::clone(&reporter));
         }
         services.add_topology(Arc::new(TopologyService::new(replicas, self.access.clone())));
+        services.add_enrolment(enrolment);
         services.add_cluster_admin(Arc::clone(&reporter) as _);
         services.add_process_checks(Arc::clone(checks) as _);
         page.connect(Arc::clone(&reporter), Arc::clone(checks));

@@ -12,6 +12,7 @@ use storage_node::{Membership, Node};
 
 use super::Server;
 use crate::compose::checks::Checks;
+use crate::compose::enrolment::renewing::Renewer;
 use crate::compose::joining::InitialState;
 use crate::compose::links::{self, LinkWatcher};
 use crate::compose::moved_nodes::KnownPeers;
@@ -247,12 +248,16 @@ impl Server {
         Ok(())
     }
 
-    /// Watches for changed certificates and for the removal of the data directory.
+    /// Renews certificates, and watches for changed ones and for the removal of the data directory.
     pub(super) fn watch_files(&mut self) {
         let period = self.context.settings.tls.reload_interval;
         let stop = self.tasks.stop_token();
         let check = self.certificate_check();
         self.tasks.spawn(maintenance::watch_certificates(period, check, stop.clone()));
+        let context = &self.context;
+        let renewer =
+            Renewer::new(context.certificates.clone(), context.known.clone(), context.address_book.clone());
+        self.tasks.spawn_until_stopped(renewer.run(period));
         self.tasks.spawn(self.presence().watch(stop));
     }
 }
