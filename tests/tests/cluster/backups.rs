@@ -104,6 +104,33 @@ fn deliver(access: &Access, recipient: &str, subject: &str) {
 }
 
 #[test]
+fn purged_account_returns_as_the_log_has_last_saved_it() {
+    const SHARED: &str = "shared@example.org";
+    let scratch = Scratch::new();
+    let options =
+        saving_to(&scratch).set("storage", "groups", "1").set("account", "removal_retention", "\"30d\"");
+    let server = Server::start_with(options);
+    server.admin_ok(&["account", "add", SHARED, "--member", ALICE, "--member", BOB]);
+    deliver(server.access(), SHARED, "In the run");
+    server.admin_ok(&["backup"]);
+    (0..5).for_each(|number| deliver(server.access(), SHARED, &format!("In the log {number}")));
+    server.admin_ok(&["member", "remove", SHARED, BOB]);
+    server.admin_ok(&["account", "remove", SHARED, "--yes"]);
+    wait::until("the purge", || {
+        server.administer(&["account", "purge", SHARED, "--yes"], "").status.success().then_some(())
+    });
+    await_saved(&server, ALICE, &mut Imap::login(server.access()));
+
+    let restored = server.administer(&["restore", SHARED, "--output", "json"], "");
+    let accounts: Value = serde_json::from_str(&restored.text()).expect("JSON");
+    assert!(restored.status.success() && accounts[0]["stored"] == 6, "{restored}");
+    let printed = restored.to_string();
+    assert!(printed.contains(&format!("{ALICE} has access again")) && !printed.contains(BOB), "{restored}");
+    let members = server.admin_ok(&["member", "list", SHARED]);
+    assert!(members.contains(ALICE) && !members.contains(BOB), "{members}");
+}
+
+#[test]
 fn message_mailbox_and_account_are_restored_to_point_in_time() {
     let scratch = Scratch::new();
     let server = Server::start_with(saving_to(&scratch));

@@ -79,3 +79,14 @@ fn uids_of_expunged_messages_are_not_reused_after_crash() {
     assert_eq!(select.code_numbers("UIDNEXT"), [last + 1]);
     assert_eq!(client.append_to_inbox(&message), last + 1);
 }
+
+#[test]
+fn doctor_finds_all_well_as_soon_as_mail_is_served() {
+    let mut server = Server::start();
+    for _ in 0..3 {
+        server.restart();
+        cluster_tests::Imap::login(server.access()).ok("SELECT INBOX");
+        let doctor = server.administer(&["doctor"], "");
+        assert!(doctor.status.success(), "{doctor}");
+    }
+}

@@ -106,6 +106,36 @@ fn voter_that_lacks_bodies_or_has_not_checked_is_a_problem() {
 }
 
 #[test]
+fn only_replica_is_never_catching_up() {
+    let started = after(|state, _| {
+        let group = state.topology.groups.get_mut(&mailstore::GroupId(1)).expect("a group");
+        group.replicas.retain(|_, node| *node == NodeId(3));
+        third(state).replicas[0].missing_blobs = None;
+    });
+    assert!(started.problems.iter().all(|problem| !problem.text.contains("catching up")));
+}
+
+#[test]
+fn expired_certificate_is_renewed_and_a_foreign_one_issued_again() {
+    for (reason, command) in [
+        ("peer certificate has expired", "facteur pki renew --directory ."),
+        ("unknown issuer", "facteur pki issue storage node-3 --renew --directory ."),
+    ] {
+        let diagnosis = after(|state, processes| {
+            third(state).reachable = false;
+            processes.remove(2);
+            processes[0].absences = vec![rpc::Absence {
+                node: "node-3".to_owned(),
+                is_blank: false,
+                handshake: Some(reason.to_owned()),
+            }];
+        });
+        let commands: Vec<_> = diagnosis.problems.iter().map(|problem| &*problem.fix.command).collect();
+        assert!(commands.contains(&command), "{commands:?}");
+    }
+}
+
+#[test]
 fn replacement_is_watched_unless_it_lacks_space() {
     let with_new_node = |old, spare_bytes| {
         after(|state, processes| {
@@ -155,10 +185,7 @@ fn each_fault_of_a_node_has_its_command() {
     let end = CertificateView { used_for: "proxy".to_owned(), left: Duration::ZERO, is_overdue: true };
     check(
         &after(|_, processes| processes[3].certificate = Some(end)),
-        &[(
-            "the certificate of mail-1 for proxy has expired",
-            "facteur pki issue proxy mail-1 --renew --directory .",
-        )],
+        &[("the certificate of mail-1 for proxy has expired", "facteur pki renew --directory .")],
     );
 }
 

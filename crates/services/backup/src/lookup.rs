@@ -4,17 +4,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::try_join_all;
+use futures::{StreamExt, stream};
 use mailstore::account::AccountState::Removed;
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::domain::Domain;
+use mailstore::forwarding::ForwardingCommand;
 use mailstore::slots::SlotState;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, Slot};
 use mailstore_engine::read;
 
-use crate::error::{Error, Result};
+use crate::error::{Damage, Error, Result};
 use crate::header::HeaderLog;
+use crate::log::{self, SavedEntry};
 use crate::names::{RunName, Timeline};
 use crate::reader::GroupReader;
 use crate::repository::{GroupFiles, REQUESTS_MAX, Repository};
@@ -66,7 +69,7 @@ impl GroupFiles {
 
 impl Repository {
     /// Returns an account as it was, with the damage that was met on the way. Without a time, an account that has been purged
-    /// is returned as it was last saved.
+    /// is returned as it was last saved, by a run or by the log.
     ///
     /// # Errors
     /// [`Error::Unrestorable`] if damage may be hiding the account, else [`Error::NoSuchAccount`].
@@ -156,20 +159,29 @@ impl Repository {
         id: AccountId,
         at: Option<Timestamp>,
     ) -> Result<(AccountState, GroupState)> {
-        let damage = self.coverage(at, None).await?.damage;
-        let runs = if at.is_none() { runs_before(readers, None) } else { Vec::new() };
-        for run in runs {
-            if readable(&run).await?.is_some_and(|run| run.account(id).is_some())
-                && let Some(state) = state_with(&run.reader, id, Some(run.name.ended)).await?
-                && let Some(mut found) = state.account(id).await?
-            {
-                // A newer state may exist in the unreadable files.
-                found.is_truncated |= !damage.is_empty();
-                found.damage.extend(damage);
-                return Ok((found, state));
+        let mut damage = self.coverage(at, None).await?.damage;
+        if at.is_some() {
+            return Err(not_found(damage));
+        }
+        let (times, unreadable) = last_moments(readers, id).await?;
+        let mut last = last_in_runs(readers, id).await?;
+        for time in times.into_iter().rev() {
+            if let Some(logged) = self.newest_state(readers, id, Some(time)).await? {
+                if last.as_ref().map_or(Ok(true), |(in_run, _)| is_later(&logged.0, in_run))? {
+                    last = Some(logged);
+                }
+                break;
             }
         }
-        Err(not_found(damage))
+        // A newer state may exist in the unreadable files.
+        let since = last.as_ref().map_or(Timestamp(0), |(found, _)| found.as_of);
+        damage.extend(unreadable.into_iter().filter(|(time, _)| *time > since).map(|(_, damage)| damage));
+        let Some((mut found, state)) = last else {
+            return Err(not_found(damage));
+        };
+        found.is_truncated |= !damage.is_empty();
+        found.damage.extend(damage);
+        Ok((found, state))
     }
 
     /// Returns the account that had this login address when it was last backed up before a point in time.
@@ -188,13 +200,14 @@ impl Repository {
     }
 
     /// Returns the accounts that have had a login address up to a point in time, the latest first; at least one. Reads all
-    /// runs, and all entries after the newest ones.
+    /// runs, and all entries after the oldest ones.
     ///
     /// # Errors
     /// As [`account_at`](Self::account_at).
     pub async fn owners_of(&self, address: &Address, at: Option<Timestamp>) -> Result<Vec<AccountId>> {
         let mut seen = Vec::new();
-        for runs in runs_before(&self.readers().await?, at).chunks(REQUESTS_MAX) {
+        let readers = self.readers().await?;
+        for runs in runs_before(&readers, at).chunks(REQUESTS_MAX) {
             let reads: Vec<_> = runs.iter().map(readable).collect();
             for (GroupRun { name, .. }, run) in runs.iter().zip(try_join_all(reads).await?) {
                 let owners = run
@@ -205,15 +218,16 @@ impl Repository {
                 seen.extend(owners.map(|account| (name.ended, account.id)));
             }
         }
-        let coverage = self.coverage(at, None).await?;
-        for group in &coverage.groups {
-            if let Some(state) = self.group(*group).state_at(at).await? {
-                seen.extend(assignments(&state, address)?);
+        let unreadable = scan_logs(&readers, |saved| {
+            if at.is_none_or(|at| saved.time <= at)
+                && let Subject::Account(id) = saved.subject()?
+                && assigned_address(saved.entry()?.command).as_ref() == Some(address)
+            {
+                seen.push((saved.time, id));
             }
-        }
-        for handover in &coverage.handovers {
-            seen.extend(assignments(&self.handed_over(handover, at).await?, address)?);
-        }
+            Ok(())
+        })
+        .await?;
         seen.sort_unstable();
         let mut owners = Vec::new();
         for (_, id) in seen.into_iter().rev() {
@@ -221,7 +235,14 @@ impl Repository {
                 owners.push(id);
             }
         }
-        if owners.is_empty() { Err(not_found(coverage.damage)) } else { Ok(owners) }
+        if !owners.is_empty() {
+            return Ok(owners);
+        }
+        let mut damage = self.coverage(at, None).await?.damage;
+        if at.is_none() {
+            damage.extend(unreadable.into_iter().map(|(_, damage)| damage));
+        }
+        Err(not_found(damage))
     }
 
     async fn readers(&self) -> Result<Vec<Arc<GroupReader>>> {
@@ -233,24 +254,89 @@ impl Repository {
     }
 }
 
-/// Returns when the log after a run gave a login address to which account.
-fn assignments(state: &GroupState, address: &Address) -> Result<Vec<(Timestamp, AccountId)>> {
-    let mut found = Vec::new();
-    for id in state.accounts() {
-        let earlier = state.lineage(id.slot()).filter_map(|(_, source)| source.state.as_ref());
-        let subject = Subject::Account(id);
-        for saved in earlier.chain([state]).flat_map(|state| state.entries_of(&subject)) {
-            let assigned = match saved.entry()?.command {
-                Command::Account(AccountCommand::Create(new)) => new.address,
-                Command::Account(AccountCommand::SetAddress(new)) => new,
-                _ => continue,
-            };
-            if assigned == *address {
-                found.push((saved.time, id));
+/// Returns the login address that a command gives to its account.
+fn assigned_address(command: Command) -> Option<Address> {
+    match command {
+        Command::Account(AccountCommand::Create(new)) => Some(new.address),
+        Command::Account(AccountCommand::SetAddress(new)) => Some(new),
+        Command::Account(AccountCommand::Forwarding(ForwardingCommand::MakeTeam { creates, .. })) => creates,
+        _ => None,
+    }
+}
+
+/// Visits every entry that follows a run. Returns the log files that cannot be read, each with the time of its end.
+async fn scan_logs(
+    readers: &[Arc<GroupReader>],
+    mut visit: impl FnMut(&SavedEntry) -> Result<()> + Send,
+) -> Result<Vec<(Timestamp, Damage)>> {
+    let mut unreadable = Vec::new();
+    for reader in readers {
+        let mut segments = Vec::new();
+        for (line, files) in &reader.catalog.lines {
+            let Some(oldest) = files.runs.iter().map(|run| run.from.index).min() else { continue };
+            segments.extend(
+                files.segments.iter().filter(|name| name.last.index > oldest).map(|name| (*line, *name)),
+            );
+        }
+        let files = &reader.files;
+        let mut reads = stream::iter(segments)
+            .map(|(line, name)| async move { (line, name, files.segment(line, &name).await) })
+            .buffered(REQUESTS_MAX);
+        while let Some((line, name, entries)) = reads.next().await {
+            match entries {
+                Ok(entries) => entries.iter().try_for_each(&mut visit)?,
+                Err(error) => {
+                    unreadable.push((name.time, files.damage_from(&log::path(line, &name), error)?))
+                }
             }
         }
     }
-    Ok(found)
+    Ok(unreadable)
+}
+
+/// Returns the times at which the log may last have had an account: just before each purge, since one can be rejected or followed by a
+/// restore, and at its last entry. Also returns what [`scan_logs`] does.
+async fn last_moments(
+    readers: &[Arc<GroupReader>],
+    id: AccountId,
+) -> Result<(BTreeSet<Timestamp>, Vec<(Timestamp, Damage)>)> {
+    let mut times = BTreeSet::new();
+    let mut last = None::<Timestamp>;
+    let unreadable = scan_logs(readers, |saved| {
+        if saved.subject()? == Subject::Account(id) {
+            last = last.max(Some(saved.time));
+            if saved.entry()?.command == Command::Account(AccountCommand::Purge) {
+                times.insert(Timestamp(saved.time.0.saturating_sub(1)));
+            }
+        }
+        Ok(())
+    })
+    .await?;
+    times.extend(last);
+    Ok((times, unreadable))
+}
+
+/// Returns an account as of the newest run that has it.
+async fn last_in_runs(
+    readers: &[Arc<GroupReader>],
+    id: AccountId,
+) -> Result<Option<(AccountState, GroupState)>> {
+    for run in runs_before(readers, None) {
+        if readable(&run).await?.is_some_and(|run| run.account(id).is_some())
+            && let Some(state) = state_with(&run.reader, id, Some(run.name.ended)).await?
+            && let Some(found) = state.account(id).await?
+        {
+            return Ok(Some((found, state)));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns whether the state from the log is the later one. A run may have read the account long before it ended.
+fn is_later(logged: &AccountState, in_run: &AccountState) -> Result<bool> {
+    Ok(logged.as_of >= in_run.as_of
+        || (logged.group == in_run.group
+            && read::applied_index(&logged.rows)? > read::applied_index(&in_run.rows)?))
 }
 
 /// Returns the runs that had ended by a point in time, the newest first.
@@ -285,6 +371,6 @@ async fn state_with(
     }
 }
 
-fn not_found(damage: BTreeSet<crate::Damage>) -> Error {
+fn not_found(damage: BTreeSet<Damage>) -> Error {
     if damage.is_empty() { Error::NoSuchAccount } else { Error::Unrestorable(damage.into_iter().collect()) }
 }

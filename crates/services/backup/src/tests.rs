@@ -11,6 +11,7 @@ mod fixture;
 mod handover;
 mod history;
 mod inference;
+mod lifecycle;
 mod moves;
 mod prune;
 mod repeated_moves;

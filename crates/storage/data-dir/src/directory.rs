@@ -67,7 +67,7 @@ impl DataDir {
     pub fn existing(settings: &Settings) -> Result<Self, Failure> {
         let named = &settings.server.data_dir;
         let path = std::path::absolute(named).or_exit(Exit::CannotCreate, named.display())?;
-        if path.join(LOCK_FILE).exists() {
+        if path.join(LOCK_FILE).exists() || path.join("log/synced").exists() {
             return Self::open_as(settings, Opener::Tool);
         }
         let failure = Failure::new(Exit::Data, format!("{}: no data directory found", path.display()));

@@ -8,20 +8,20 @@ use crate::verdict::Diagnosis;
 use crate::wording::describe_expiry;
 
 pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let of_nodes = cluster.state.reports.values().filter_map(|report| {
-        let process = cluster.node_process(report.node);
-        Some((process.name.clone(), process, report.certificate.as_ref()?))
-    });
+    let of_nodes = cluster
+        .state
+        .reports
+        .values()
+        .filter_map(|report| Some((cluster.node_process(report.node), report.certificate.as_ref()?)));
     let others = cluster.running().filter(|report| !report.has_role("storage"));
-    let of_others =
-        others.filter_map(|report| Some((report.name.clone(), report.into(), report.certificate.as_ref()?)));
-    let overdue = of_nodes.chain(of_others).filter(|(_, _, end)| end.is_overdue);
-    let problems = overdue.map(|(subject, process, end)| {
+    let of_others = others.filter_map(|report| Some((report.into(), report.certificate.as_ref()?)));
+    let overdue = of_nodes.chain(of_others).filter(|(_, end)| end.is_overdue);
+    let problems = overdue.map(|(process, end)| {
         let name = &process.name;
         let used_for = &end.used_for;
         let when = describe_expiry(end);
         let text = format!("the certificate of {name} for {used_for} {when}");
-        Problem::new(Check::Certificates, &text, renewal(&subject, &process, end))
+        Problem::new(Check::Certificates, &text, renewal(&process, end))
     });
     problems.collect()
 }
@@ -47,8 +47,8 @@ pub(super) fn rejected(cluster: &Diagnosis) -> Vec<Problem> {
     problems.collect()
 }
 
-/// Returns how to renew the certificate of a process that is named `subject` in the cluster.
-fn renewal(subject: &str, process: &Process, end: &CertificateView) -> Fix {
+/// Returns how to renew the certificate of a process.
+fn renewal(process: &Process, end: &CertificateView) -> Fix {
     match end.used_for.as_str() {
         "mail" if process.pod.is_some() => process.run(
             "Renew the Secret of `tls.mailSecret`, or find out why cert-manager has not. If the chart has neither, run \
@@ -57,24 +57,36 @@ fn renewal(subject: &str, process: &Process, end: &CertificateView) -> Fix {
             "config check",
         ),
         "mail" => process.run(
-            "Renew `tls.cert_file` with your ACME client or CA. Without that setting, run `facteur pki issue server HOST --renew \
+            "Renew `tls.cert_file` with your ACME client or CA. Without that setting, run `facteur pki renew \
              --directory .` in the directory that has `ca.key`, and copy `server.pem` and `server.key` to `tls.ca_dir`. The process \
              loads the new files by itself. Then confirm the expiry date.",
             "config check",
         ),
         "authority" => at_ca("Rotate the CA; each step names the next.", "facteur pki replace authority prepare --directory .".to_owned()),
-        role => reissue(process, role, subject, "The process loads it within a minute."),
+        _ => renew(process, "The process loads it within a minute."),
     }
 }
 
-/// Returns the fix for a storage node whose handshakes fail.
-pub(super) fn reissue_rejected(node: &Process) -> Fix {
+/// Returns the fix for a storage node whose handshakes fail for this reason.
+pub(super) fn reissue_rejected(node: &Process, reason: &str) -> Fix {
+    if reason.to_lowercase().contains("expired") {
+        return renew(node, "Then restart it.");
+    }
     let then = "Its `ca.pem` must be the cluster's too. Then restart it.";
-    reissue(node, "storage", &node.name, then)
+    if node.pod.is_some() {
+        return renew(node, then);
+    }
+    let name = word(&node.name);
+    at_ca(
+        &format!(
+            "Issue the certificate, and copy the two files that the command names to `tls.ca_dir` of {name}. {then}"
+        ),
+        format!("facteur pki issue storage {name} --renew --directory ."),
+    )
 }
 
-/// Returns how to get a process a current certificate from the cluster's CA. Typed in the wrong place, the command fails.
-fn reissue(process: &Process, role: &str, subject: &str, then: &str) -> Fix {
+/// Returns how to renew a certificate that the cluster's CA has issued. Typed in the wrong place, the command fails.
+fn renew(process: &Process, then: &str) -> Fix {
     match process.pod {
         Some(_) => at_ca(
             &format!(
@@ -85,10 +97,10 @@ fn reissue(process: &Process, role: &str, subject: &str, then: &str) -> Fix {
         ),
         None => at_ca(
             &format!(
-                "Issue the certificate, and copy the two files that the command names to `tls.ca_dir` of {}. {then}",
+                "Renew all certificates that are due, and copy the new certificate and key of {} to its `tls.ca_dir`. {then}",
                 word(&process.name)
             ),
-            format!("facteur pki issue {} {} --renew --directory .", word(role), word(subject)),
+            "facteur pki renew --directory .".to_owned(),
         ),
     }
 }

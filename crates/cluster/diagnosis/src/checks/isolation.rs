@@ -52,7 +52,7 @@ pub(super) fn rejected_certificate(cluster: &Diagnosis) -> Vec<Problem> {
     locked_out(cluster)
         .map(|(report, cause)| {
             let name = &report.name;
-            let fix = reissue_rejected(&Process::from(report));
+            let fix = reissue_rejected(&Process::from(report), cause);
             let text = format!("the TLS handshakes of {name} with all other nodes fail: {cause}");
             Problem::new(Check::Nodes, &text, fix)
         })

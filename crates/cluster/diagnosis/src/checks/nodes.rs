@@ -70,7 +70,7 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
         match absences.find(|absence| absence.node == name && !is_lost) {
             Some(Absence { handshake: Some(reason), .. }) => {
                 let text = format!("the TLS handshake with {name} fails: {reason}");
-                return (text, reissue_rejected(&cluster.node_process(node)));
+                return (text, reissue_rejected(&cluster.node_process(node), reason));
             }
             Some(_) => return blank(cluster, &name, has_leaders),
             None => {}

@@ -82,6 +82,8 @@ fn incomplete_voters(state: &ClusterState, id: NodeId) -> Vec<Problem> {
                 has_no_peer |= placed.replicas.len() == 1;
                 lacking.push(*group);
             }
+            // The only replica has nobody to catch up with. For a moment after its start, it has not counted its bodies.
+            Voter::Behind if placed.replicas.len() == 1 => {}
             // A group without a leader is a finding of its own.
             Voter::Behind => behind.extend(state.leader(*group).map(|_| *group)),
         }

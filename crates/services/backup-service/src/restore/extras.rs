@@ -7,9 +7,11 @@ use mailstore::address::Address;
 use mailstore::annotation::{Annotate, AnnotationChange};
 use mailstore::command::{AccountCommand, Command, MailboxCommand, MessageCommand, NewDelivery};
 use mailstore::domain::DomainName;
+use mailstore::forwarding::{Forward, ForwardingCommand};
 use mailstore::login::AppPasswordError;
 use mailstore::members::{MembersCommand, MembersError};
 use mailstore::plural::counted;
+use mailstore::ports::backup::RestoreSelection;
 use mailstore::ports::{AccountExtras, Administration, Import, ImportedAnnotation, ImportedGrant};
 use mailstore::rights::{Grantee, Rights};
 use mailstore::time::Timestamp;
@@ -186,7 +188,12 @@ impl Restorer {
             ));
             return Ok(());
         }
+        let access = self.access_through(&part);
         match self.store_part(target, part).await {
+            Ok(()) => {
+                access.iter().for_each(|note| target.note(note));
+                Ok(())
+            }
             Err(StoreError::Rejected(rejection @ Rejection::Members(MembersError::WasRemoved))) => {
                 target.note(&format!("{what}: {rejection}"));
                 Ok(())
@@ -207,6 +214,33 @@ impl Restorer {
                 Ok(())
             }
             outcome => outcome,
+        }
+    }
+
+    /// Says whom a part lets at the account's mail. A restore of all accounts brings everybody back, and lists nobody.
+    fn access_through(&self, part: &Part) -> Vec<String> {
+        if matches!(self.request.accounts, RestoreSelection::Missing) {
+            return Vec::new();
+        }
+        match part {
+            Part::Member(_, address) => vec![format!("{address} has access again, as a member")],
+            Part::Grant(grant) if grant.rights != Rights::NONE => {
+                let grantee = grant.to.as_ref().map_or("anyone", Address::as_str);
+                vec![format!("{grantee} has access to {} again", grant.mailbox)]
+            }
+            Part::Commands(commands) => commands
+                .iter()
+                .filter_map(|command| match command {
+                    Command::Account(AccountCommand::Forwarding(
+                        ForwardingCommand::SetForward(Forward { targets, .. })
+                        | ForwardingCommand::MakeTeam { targets, .. },
+                    )) => Some(targets),
+                    _ => None,
+                })
+                .flatten()
+                .map(|target| format!("{} gets this account's mail again", target.address))
+                .collect(),
+            Part::Grant(_) | Part::Initial(_) | Part::Alias(_) | Part::Annotation(_) => Vec::new(),
         }
     }
 

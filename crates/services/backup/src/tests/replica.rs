@@ -81,6 +81,18 @@ impl Replica {
         self.0.lock().expect("lock is not poisoned").commit(account, command, None);
     }
 
+    /// Commits a command for an account. Returns the account's state hash afterwards, unless it does not exist then.
+    pub(super) fn change(&self, account: AccountId, command: AccountCommand) -> Option<u128> {
+        let mut state = self.0.lock().expect("lock is not poisoned");
+        state.commit(account, Command::Account(command), None);
+        let rows = &state.accounts[&account];
+        if read::account(rows).expect("valid rows").is_some() {
+            return Some(read::state_hash(rows).expect("valid rows"));
+        }
+        state.accounts.remove(&account);
+        None
+    }
+
     /// Applies an operation to an account, creating the account if needed.
     pub(super) fn act(&self, account: AccountId, act: &Operation) {
         let mut state = self.0.lock().expect("lock is not poisoned");
