@@ -1,5 +1,8 @@
 //! `facteur import` and `facteur export` as an operator's script sees them: the balance, the exit code and dry runs.
 
+mod guards;
+mod memory;
+
 use std::fs;
 
 use cluster_tests::server::ACCOUNTS;

@@ -56,3 +56,25 @@ fn groups_without_their_first_backup_are_counted() {
     assert!(node["garbage_bytes"].is_u64(), "{node}");
     assert!(watch::metric(&server, "facteur_scrub_remaining_bytes") > Some(4e6));
 }
+
+#[test]
+fn encrypting_node_serves_and_asks_for_a_backup_key() {
+    let scratch = Scratch::new();
+    let keys = scratch.file("keys", Program::new(binary::path()).arguments(["encryption", "key"]).succeed());
+    let backups = scratch.folder("backups");
+    let options = ServerOptions::default().set("encryption", "keys_file", &format!("{keys:?}"));
+    let mut server = Server::start_with(options.set("backup", "destination", &format!("{backups:?}")));
+    let problem = await_problem(&server, "backups", "encrypts its disk");
+    assert!(problem.to_string().contains("openssl rand -hex 32"), "{problem}");
+    Imap::login(server.access()).append_to_inbox(&mail::message("Served", "text"));
+    wait::until("a bounce", || {
+        (crate::catch_up::deliver(&server, "nobody@example.org", "Lost") == 550).then_some(())
+    });
+    assert_eq!(fs::read_dir(&backups).expect("listed").count(), 0);
+
+    server.stop();
+    let key = scratch.file("backup.key", "0123456789abcdef".repeat(2));
+    server.reconfigure(|options| options.set("backup", "key_file", &format!("{key:?}")));
+    server.restart();
+    wait::until("a backup", || server.administer(&["backup"], "").status.success().then_some(()));
+}
