@@ -301,7 +301,8 @@ pub fn load_cluster_certificate(
     loaded.map_err(|failure| {
         failure.advise(format!(
             "its certificate must be in `tls.ca_dir`; run `facteur pki issue {role} {node} --directory .` in the \
-             directory that has the cluster's ca.key, or `facteur pki secret` for Kubernetes"
+             directory that has the cluster's ca.key, or `facteur pki secret` for Kubernetes. If it has expired, run \
+             `facteur pki renew --directory .` there instead"
         ))
     })
 }
