@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use mailstore::account::{Credentials, NewAccount, QuotaLimits, QuotaUsage};
 use mailstore::address::Address;
 use mailstore::annotation::{Annotate, AnnotationQuery, AnnotationScope, EntryDepth, EntryName};
+use mailstore::backend::BackendChange;
 use mailstore::codec::{decode_entry, encode_entry};
 use mailstore::command::{
     AccountCommand, Command, DeliveredCopy, MailboxCommand, MessageCommand, NewDelivery, Subject,
@@ -140,6 +141,10 @@ impl Checker {
             Step::Retry(back) => self.retry(*back),
             Step::Suspend(suspended) => {
                 self.suspended = *suspended;
+                // The record of an import changes nothing that a session can see.
+                let record =
+                    AccountCommand::ChangeBackend(BackendChange::RecordImport { is_complete: *suspended });
+                assert_eq!(self.commit(Command::Account(record)), Ok(Reply::Done));
                 let command = AccountCommand::SetSuspended(*suspended);
                 assert_eq!(self.commit(Command::Account(command)), Ok(Reply::Done));
             }
