@@ -203,3 +203,54 @@ fn empty_majority_does_not_bootstrap_while_a_proxy_knows_a_cluster() {
         wait::until("the node to wait", || node.output().contains("a cluster has existed").then_some(()));
     }
 }
+
+fn deliver_to(server: &Server, recipient: &str, subject: &str) -> String {
+    let message = mail::message(subject, "text");
+    lmtp::deliver(server.access().lmtp, &[recipient.to_owned()], &message).expect("a reply").concat()
+}
+
+#[test]
+fn standalone_server_that_is_put_back_gives_new_mail_new_uids() {
+    let mut server = Server::start();
+    let deliver = |server: &Server, subject| {
+        assert!(deliver_to(server, &server.access().user, subject).starts_with("250"))
+    };
+    deliver(&server, "Saved");
+    let snapshot = take_snapshot(&mut server);
+    deliver(&server, "Lost 1");
+    deliver(&server, "Lost 2");
+    let lost = Imap::login(server.access()).dump("INBOX");
+    restore(&mut server, &snapshot);
+    server.restart();
+    deliver(&server, "New 1");
+    deliver(&server, "New 2");
+    let now = Imap::login(server.access()).dump("INBOX");
+    assert_eq!((now.len(), now[0].uid), (3, lost[0].uid));
+    assert!(now[1].uid > lost[2].uid, "{} after {}", now[1].uid, lost[2].uid);
+}
+
+#[test]
+fn server_on_an_empty_volume_defers_mail_until_it_has_an_account() {
+    let server = Server::start_process(cluster_tests::ServerOptions::default());
+    let reply = deliver_to(&server, "nobody@example.org", "Early");
+    assert!(reply.starts_with("451"), "{reply}");
+    wait::until("the doctor's advice", || {
+        server.administer(&["doctor"], "").text().contains("no account and no domain").then_some(())
+    });
+    let added =
+        server.administer(&["account", "add", "anna@example.org", "--password-stdin"], "a long password");
+    assert!(added.errors.contains("example.org is now a hosted domain"), "{added}");
+    let reply = deliver_to(&server, "nobody@example.org", "Late");
+    assert!(reply.starts_with("550"), "{reply}");
+    assert!(!server.administer(&["doctor"], "").text().contains("ADVICE"));
+}
+
+#[test]
+fn user_is_warned_at_ninety_percent_by_default() {
+    let server = Server::start();
+    server.admin_ok(&["quota", "set", &server.access().user, "--messages", "10"]);
+    let mut client = Imap::login(server.access());
+    client.append_all("INBOX", &vec![mail::message("Filler", "text"); 9]);
+    let warning = wait::until("a warning", || client.dump("INBOX").into_iter().nth(9));
+    assert_eq!(mail::header(&warning.body, "Subject").as_deref(), Some("Your mailbox is 90% full"));
+}

@@ -1,6 +1,6 @@
 //! Keeps numbers unique on a server that may have been put back from a copy, and has neither a peer nor a backup to tell it so.
 //!
-//! Each counter has a *bound* that rises with time at a fixed rate. Its first use after a start continues at the value that the bound
+//! Each counter has a *bound* that rises with time. Its first use after a start continues at the value that the bound
 //! had at that start. The copy has the same bound as the state that was lost, and starts later. It therefore continues above every
 //! lost number, provided that the last lost run has assigned fewer than the bound has gained between the two starts.
 //!
@@ -24,52 +24,75 @@ const UNSIGNED_MAX: u64 = (1 << 32) - (1 << 26);
 /// Some clients store UIDs as signed numbers.
 const SIGNED_END: u64 = 1 << 31;
 
-/// Reaches its maximum after 16 years.
-const UIDS: Rate = Rate { per_second: 4, max: SIGNED_END - (1 << 26) };
+/// Reaches its maximum after 15 years. The ramp adds 34 a second after an hour, and 7 after a day.
+const UIDS: Rate = Rate { per_second: 4, ramp: 128, max: SIGNED_END - (1 << 26) };
 /// For a mailbox whose imported UIDs no such client can store anyway.
 const HIGH_UIDS: Rate = Rate { max: UNSIGNED_MAX, ..UIDS };
-const MODSEQS: Rate = Rate { per_second: 1_000, max: ModSeq::MAX.0 / 4 * 3 };
+const MODSEQS: Rate = Rate { per_second: 1_000, ramp: 0, max: ModSeq::MAX.0 / 4 * 3 };
 /// These begin as seconds since 1970, and stay close to that.
-const UID_VALIDITIES: Rate = Rate { per_second: 1, max: UNSIGNED_MAX };
-const MAILBOX_IDS: Rate = Rate { per_second: 4, max: UNSIGNED_MAX };
+const UID_VALIDITIES: Rate = Rate { per_second: 1, ramp: 0, max: UNSIGNED_MAX };
+const MAILBOX_IDS: Rate = Rate { max: UNSIGNED_MAX, ..UIDS };
 
 /// How the bound of a counter rises.
 #[derive(Clone, Copy)]
 struct Rate {
     per_second: u64,
+    /// The bound also has this multiple of the square root of the counter's age in milliseconds, because clients fill new accounts
+    /// and mailboxes in bursts.
+    ramp: u64,
     max: u64,
 }
 
-impl Rate {
-    /// Returns the bound at a time; `None` before the pace begins.
-    fn bound(self, pace: Pace, time: Timestamp) -> Option<u64> {
-        let millis = time.0.checked_sub(pace.time.0)?;
-        Some(pace.number.saturating_add(millis.saturating_mul(self.per_second) / 1_000))
+/// The bound of one counter.
+struct Bound<'a> {
+    rate: Rate,
+    created: Timestamp,
+    pace: &'a mut Pace,
+    /// The counter.
+    value: u64,
+}
+
+impl<'a> Bound<'a> {
+    /// A counter that has no pace yet counts from its creation, which is the same in every copy.
+    fn of(rate: Rate, stored: &'a mut Option<Pace>, created: Timestamp, value: u64) -> Self {
+        Self { rate, created, pace: stored.get_or_insert(Pace { time: created, number: value }), value }
     }
 
-    /// Returns the value with which a counter continues after a start.
-    fn skip(self, pace: &mut Pace, value: u64, started: Timestamp) -> u64 {
-        let Some(bound) = self.bound(*pace, started) else {
-            return value;
-        };
+    /// Returns `None` before the pace begins.
+    fn at(&self, time: Timestamp) -> Option<u64> {
+        let steady = time.0.checked_sub(self.pace.time.0)?.saturating_mul(self.rate.per_second) / 1_000;
+        Some(
+            self.pace
+                .number
+                .saturating_add(steady)
+                .saturating_add(self.ramp(time) - self.ramp(self.pace.time)),
+        )
+    }
+
+    fn ramp(&self, time: Timestamp) -> u64 {
+        time.0.saturating_sub(self.created.0).saturating_mul(self.rate.ramp.pow(2)).isqrt()
+    }
+
+    /// Returns the value with which the counter continues after a start.
+    fn skip(self, started: Timestamp) -> u64 {
         // A cap would give all later starts the same value. Dropping whole periods keeps them apart.
-        let period = PERIOD_SECONDS * self.per_second;
-        let dropped = (bound.saturating_sub(value) / period).saturating_sub(1);
-        pace.time.0 += dropped * PERIOD_SECONDS * 1_000;
-        value.max((bound - dropped * period).min(self.max))
+        let ahead = self.at(started).unwrap_or(0).saturating_sub(self.value);
+        let dropped = (ahead / (PERIOD_SECONDS * self.rate.per_second)).saturating_sub(1);
+        self.pace.time.0 += dropped * PERIOD_SECONDS * 1_000;
+        self.value.max(self.at(started).unwrap_or(0).min(self.rate.max))
+    }
+
+    /// Like [`skip`](Self::skip), for a counter of 32 bits.
+    fn skip_short(self, started: Timestamp) -> u32 {
+        u32::try_from(self.skip(started)).expect("invariant: the counter and its maximum have 32 bits")
     }
 
     /// Raises the bound if the counter has overtaken it, or if the clock has been set back.
-    fn follow(self, pace: &mut Pace, value: u64, now: Timestamp) {
-        if self.bound(*pace, now).is_none_or(|bound| bound < value) {
-            *pace = Pace { time: now, number: value };
+    fn follow(self, now: Timestamp) {
+        if self.at(now).is_none_or(|bound| bound < self.value) {
+            *self.pace = Pace { time: now, number: self.value };
         }
     }
-}
-
-/// Returns a counter's pace. One that has none yet counts from its creation, which is the same in every copy.
-fn pace_of(stored: &mut Option<Pace>, created: Timestamp, value: u64) -> &mut Pace {
-    stored.get_or_insert(Pace { time: created, number: value })
 }
 
 /// Returns the lowest UID that is neither assigned nor reserved for an import.
@@ -113,9 +136,8 @@ impl Workspace<'_> {
     /// Call this before the account assigns a modification sequence.
     pub(super) fn skip_lost_modseqs(&mut self) {
         let Pacing::Skips(started) = self.pacing else { return };
-        let value = self.counters.modseq.0;
-        let pace = pace_of(&mut self.counters.modseq_pace, self.profile.created, value);
-        self.counters.modseq = ModSeq(MODSEQS.skip(pace, value, started));
+        let Counters { modseq, modseq_pace, .. } = &mut self.counters;
+        modseq.0 = Bound::of(MODSEQS, modseq_pace, self.profile.created, modseq.0).skip(started);
     }
 
     /// Call this before the account assigns a UIDVALIDITY or a mailbox ID.
@@ -123,12 +145,10 @@ impl Workspace<'_> {
         let Pacing::Skips(started) = self.pacing else { return };
         let created = self.profile.created;
         let Counters { uid_validity, uid_validity_pace, next_mailbox, mailbox_pace, .. } = &mut self.counters;
-        let skip = |rate: Rate, stored: &mut Option<Pace>, value: u32| {
-            let pace = pace_of(stored, created, value.into());
-            u32::try_from(rate.skip(pace, value.into(), started)).unwrap_or(value)
-        };
-        *next_mailbox = skip(MAILBOX_IDS, mailbox_pace, *next_mailbox);
-        let skipped = skip(UID_VALIDITIES, uid_validity_pace, uid_validity.get());
+        *next_mailbox =
+            Bound::of(MAILBOX_IDS, mailbox_pace, created, (*next_mailbox).into()).skip_short(started);
+        let skipped = Bound::of(UID_VALIDITIES, uid_validity_pace, created, uid_validity.get().into())
+            .skip_short(started);
         *uid_validity = UidValidity::new(skipped).unwrap_or(*uid_validity);
     }
 
@@ -139,10 +159,10 @@ impl Workspace<'_> {
         let row = self.mailbox_mut(id)?;
         let Some(unused) = unused_uid(row) else { return Ok(()) };
         let rate = if unused < SIGNED_END { UIDS } else { HIGH_UIDS };
-        let pace = pace_of(&mut row.uid_pace, row.mailbox.created.max(account_created), unused);
-        let skipped = u32::try_from(rate.skip(pace, unused, started)).ok().and_then(Uid::new);
+        let created = row.mailbox.created.max(account_created);
+        let skipped = Uid::new(Bound::of(rate, &mut row.uid_pace, created, unused).skip_short(started));
         debug_assert!(skipped >= row.mailbox.uid_next);
-        row.mailbox.uid_next = row.mailbox.uid_next.max(skipped);
+        row.mailbox.uid_next = skipped;
         Ok(())
     }
 }
@@ -159,11 +179,11 @@ pub(super) fn follow<'a>(
         (UID_VALIDITIES, &mut counters.uid_validity_pace, counters.uid_validity.get().into()),
         (MAILBOX_IDS, &mut counters.mailbox_pace, counters.next_mailbox.into()),
     ] {
-        rate.follow(pace_of(stored, created, value), value, now);
+        Bound::of(rate, stored, created, value).follow(now);
     }
     for row in mailboxes {
         if let Some(unused) = unused_uid(row) {
-            UIDS.follow(pace_of(&mut row.uid_pace, row.mailbox.created.max(created), unused), unused, now);
+            Bound::of(UIDS, &mut row.uid_pace, row.mailbox.created.max(created), unused).follow(now);
         }
     }
 }

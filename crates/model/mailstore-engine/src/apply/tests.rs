@@ -15,6 +15,7 @@ mod members;
 mod message;
 mod offload;
 mod outgoing;
+mod pacing;
 mod policy;
 mod quota;
 mod rights;
