@@ -210,8 +210,9 @@ LIMITS = Row(
         ),
         Panel(
             "Dropped SYNs",
-            "Seconds per minute in which listeners had the kernel drop SYNs, for lack of CPU. Those clients are not counted as "
-            "refused. A process that may not filter SYNs closes the excess instead, which counts as `connections: cpu`.",
+            "Seconds per minute in which listeners had the kernel drop SYNs, for lack of CPU. Those clients are not "
+            "counted as refused. A process that may not filter SYNs closes the excess instead, which counts as "
+            "`connections: cpu`.",
             (Query(f"{rate('facteur_syn_drop_time_seconds_total{$where}', 'protocol')} * 60", "{{protocol}}"),),
             runbooks=("UsersWaiting",),
         ),

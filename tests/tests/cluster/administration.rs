@@ -30,12 +30,14 @@ fn fourth_node_takes_replicas_and_first_is_decommissioned() {
     let node = cluster.nodes.get(1).expect("a node");
     wait::until("the fourth node", || (replicas(node).len() == 4).then_some(()));
     append_to_inbox("with four");
-    let applied = node.administer(&["layout", "apply", "--yes"], "");
-    assert!(applied.text().contains("are balanced"), "{applied}");
     // Four mail groups and the topology group, with three replicas each.
-    let mut counts = replicas(node);
-    counts.sort();
-    assert_eq!(counts, ["3", "4", "4", "4"]);
+    wait::until("balancing without a command or a setting", || {
+        let mut counts = replicas(node);
+        counts.sort();
+        (counts == ["3", "4", "4", "4"]).then_some(())
+    });
+    cluster.await_health();
+    assert!(node.admin_json(&["cluster", "status"])["split_limit_bytes"].is_u64(), "splits are on too");
     append_to_inbox("spread");
     // As with numbered machines: the next node of this name may join without being admitted.
     let gone = node.administer(&["node", "decommission", "node-1", "--reuse-name"], "");
@@ -62,4 +64,18 @@ fn fourth_node_takes_replicas_and_first_is_decommissioned() {
     left.restart();
     let node = cluster.nodes.get(1).expect("a node");
     wait::until("the first node again", || (replicas(node).len() == 4).then_some(()));
+}
+
+#[test]
+fn mail_host_says_that_commands_and_settings_belong_on_a_storage_node() {
+    let cluster = Cluster::start_with(1, patient);
+    let refused = cluster.proxies[0].administer(&["account", "list"], "");
+    assert_eq!(refused.status.code(), Some(69), "{refused}");
+    assert!(refused.errors.contains("run the command on a storage node"), "{refused}");
+    let check = ["config", "check", "--set", "submission.retry_min=2m"];
+    let warning = "`submission.retry_min`";
+    assert!(cluster.proxies[0].admin_ok(&check).contains(warning));
+    assert!(!cluster.nodes[0].admin_ok(&check).contains(warning));
+    let status = cluster.nodes[0].admin_json(&["cluster", "status"]);
+    assert!(status["split_limit_bytes"].is_null(), "a single node does not split: {status}");
 }

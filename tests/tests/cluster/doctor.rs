@@ -94,7 +94,9 @@ fn stopped_nodes_and_proxies_are_found() {
 
 #[test]
 fn printed_command_spreads_voters_over_zones() {
-    let in_zone = |options: ServerOptions, zone| patient(options).set("cluster", "zone", zone);
+    let in_zone = |options: ServerOptions, zone| {
+        patient(options).set("cluster", "zone", zone).set("cluster", "rebalance", "false")
+    };
     let mut cluster = Cluster::build(Plan::default(), |party, options| match party {
         Party::Node(_) => in_zone(options, "\"a\""),
         _ => options,

@@ -29,7 +29,11 @@ fn new_cluster_spreads_voters_over_zones_and_a_later_violation_is_reported_and_r
     let cluster = Cluster::build(plan, |party, options| {
         let Party::Node(index) = party else { return options };
         let zone = format!("{:?}", ["a", "a", "b", "c"][index]);
-        patient(options).set("storage", "groups", "1").set("cluster", "zone", &zone)
+        patient(options).set("storage", "groups", "1").set("cluster", "zone", &zone).set(
+            "cluster",
+            "rebalance",
+            "false",
+        )
     });
     let node = &cluster.nodes[2];
     await_all_is_well(node);

@@ -62,11 +62,12 @@ fn cluster_grows_to_five_and_shrinks_to_three_under_load() {
 
 #[test]
 fn a_decommission_names_what_it_waits_for_and_a_proxy_names_its_outdated_seeds() {
-    let mut cluster = Cluster::start_with(3, small);
+    let unbalanced = |options| small(options).set("cluster", "rebalance", "false");
+    let mut cluster = Cluster::start_with(3, unbalanced);
     let (only, options) = (format!("[\"1={}\"]", cluster.addresses[0]), cluster.joining_node_options());
     cluster.proxies[0].reconfigure(|options| options.set("cluster", "nodes", &only));
     cluster.proxies[0].restart();
-    cluster.nodes.push(Server::start_process(small(options)));
+    cluster.nodes.push(Server::start_process(unbalanced(options)));
     let node = &cluster.nodes[1];
     node.admin_ok(&["node", "add", "--wait", "node-4"]);
     node.admin_ok(&["node", "drain", "node-4"]);

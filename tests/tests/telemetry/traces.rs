@@ -78,8 +78,11 @@ fn trace_continues_in_storage_process() {
     for process in cluster.proxies.iter_mut().chain(&mut cluster.nodes) {
         process.stop();
     }
+    let spans = receiver.spans();
+    let call = spans.spans.iter().find(|span| span.name == "facteur.node.v1.Mail/Exchange").expect("a call");
+    assert_eq!(call.attribute("rpc.status_code").as_deref(), Some("OK"));
     check(
-        &fsync_ancestry(&receiver.spans(), is_append),
+        &fsync_ancestry(&spans, is_append),
         &[
             ("imap append", "proxy-1"),
             ("storage.call submit", "proxy-1"),

@@ -23,6 +23,10 @@ use crate::figures::checks::{self, ACCOUNTS};
 
 /// The failure of a client for which this process has no file or port left.
 pub(super) const NO_SOCKET: &str = "the generator has no socket";
+/// The failure of a client that gave up long after its TCP handshake, without a greeting, a refusal or a close.
+pub(super) const STRANDED: &str = "connected to nothing";
+/// A connection waits at most five seconds for its turn, and five more for the CPU.
+const SILENCE_MAX: Duration = Duration::from_secs(15);
 
 /// Each account has the same few, so that a login costs the same in an overload as when the capacity is measured. One from a new address
 /// costs more, because it changes the account's history.
@@ -154,17 +158,23 @@ impl Crowd {
     }
 
     async fn check(&self, number: usize, deadline: Instant) -> Result<(), String> {
+        let mut silent_since = None;
         let checking = async {
             let socket = self.socket(number).map_err(connect_failure)?;
             let stream = socket.connect(self.address).await.map_err(connect_failure)?;
+            silent_since = Some(Instant::now());
             let Some(tls) = &self.tls else {
+                stream.readable().await.map_err(failure)?;
+                silent_since = None;
                 return self.converse(stream, number).await;
             };
             let secured = tls.connect(Certificates::server_name(), stream).await;
+            silent_since = None;
             self.converse(secured.map_err(failure)?, number).await
         };
         let checked = timeout_at(deadline.into(), checking).await;
-        checked.unwrap_or_else(|_| Err(TIMED_OUT.to_owned()))
+        let is_stranded = silent_since.is_some_and(|since: Instant| since.elapsed() >= SILENCE_MAX);
+        checked.unwrap_or_else(|_| Err(if is_stranded { STRANDED } else { TIMED_OUT }.to_owned()))
     }
 
     /// On loopback, the clients come from [`ADDRESSES`] addresses, each of which has its own ports.

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::Phases;
-use super::crowd::{NO_SOCKET, Visit};
+use super::crowd::{NO_SOCKET, STRANDED, Visit};
 use crate::figures::checks::Report;
 use crate::figures::checks::client::TIMED_OUT;
 use crate::figures::percentile;
@@ -55,7 +55,7 @@ pub(super) fn service(visits: &[Visit], capacity: f64, phases: Phases, report: R
         |time| format!("{:.1} s", time.as_secs_f64()),
     );
     let name = format!("time until every new check succeeds within {NORMAL:?}");
-    report.figure(name, value, "at most 30 s");
+    report.figure(name, value, "at most 10 s");
 }
 
 /// Returns the time from the fall of the load to the last arrival that was not served normally, if service recovered.
@@ -81,7 +81,9 @@ pub(super) fn refusals(visits: &[Visit], report: Report<'_>) {
     };
     let rejected = times_of(|failure| failure.contains("AUTHENTICATIONFAILED")).len();
     report.figure("refusals that look like a wrong password", rejected.to_string(), "none");
-    let refusals = times_of(|failure| failure != TIMED_OUT);
+    let stranded = times_of(|failure| failure == STRANDED).len();
+    report.figure("stranded clients: connected, but never answered", stranded.to_string(), "none");
+    let refusals = times_of(|failure| ![TIMED_OUT, STRANDED].contains(&failure));
     if !refusals.is_empty() {
         let [median, p99] = [50, 99].map(|share| percentile(&refusals, share));
         report.figure(format!("time of a refusal, p99; median {median:.1?}"), format!("{p99:.1?}"), "");

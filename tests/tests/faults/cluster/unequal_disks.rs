@@ -20,7 +20,9 @@ fn fill(mut deliver: impl FnMut(usize) -> [bool; 2]) {
 #[test]
 fn full_group_defers_mail_at_once_until_the_advised_command_frees_its_disks() {
     let disks = unequal_disks();
-    let cluster = cluster_on(&disks, |options| options.set("storage", "groups", "8"));
+    let cluster = cluster_on(&disks, |options| {
+        options.set("storage", "groups", "8").set("cluster", "rebalance", "false")
+    });
     let node = &cluster.nodes[2];
     cluster.await_health();
     // These groups have a voter on both small disks, and share their segments. A small node leads the first, a large one the second.

@@ -27,3 +27,38 @@ impl Growth {
 fn has_defaults(topology: &Topology) -> bool {
     topology.feature_level >= FeatureLevel::GROWTH_BY_DEFAULT
 }
+
+#[cfg(test)]
+mod tests {
+    use topology::{ClusterId, SlotMap};
+
+    use super::*;
+    use crate::{FixedLayout, NodeAddress, TOPOLOGY};
+
+    fn topology(nodes: usize, feature_level: FeatureLevel) -> Topology {
+        let nodes = (1..=nodes)
+            .map(|id| NodeAddress { name: format!("node-{id}"), address: format!("node-{id}:7700") });
+        let layout =
+            FixedLayout { nodes: nodes.collect(), replicas: [(TOPOLOGY, vec!["node-1".to_owned()])].into() };
+        let placement = layout.placement("node-1").expect("a listed node");
+        Topology { feature_level, ..placement.initial_topology(ClusterId([1; 16]), SlotMap::even(1), 1) }
+    }
+
+    #[test]
+    fn defaults_begin_with_the_level_and_settings_override_them() {
+        let unset = Growth::default();
+        let on = Growth { rebalances: Some(true), group_bytes_max: Some(7) };
+        let off = Growth { rebalances: Some(false), group_bytes_max: Some(0) };
+        for (growth, nodes, level, expected) in [
+            (unset, 3, FeatureLevel::FLOOR, (false, 0)),
+            (unset, 3, FeatureLevel::GROWTH_BY_DEFAULT, (true, 500 << 30)),
+            (unset, 1, FeatureLevel::GROWTH_BY_DEFAULT, (true, 0)),
+            (on, 3, FeatureLevel::FLOOR, (true, 7)),
+            (off, 3, FeatureLevel::GROWTH_BY_DEFAULT, (false, 0)),
+        ] {
+            let topology = topology(nodes, level);
+            let found = (growth.rebalances(&topology), growth.group_bytes_max(&topology));
+            assert_eq!(found, expected, "{growth:?}, {nodes} nodes, {level:?}");
+        }
+    }
+}
