@@ -56,6 +56,10 @@ impl LookupCache {
                 }
             }
         }
+        if query.bypasses_cache && result.is_none() {
+            // A delivery must not find a user again who is known to have left.
+            entries.pop(&IdentityQuery::for_mail(query.name.clone()));
+        }
         entries.put(query.clone(), (Instant::now(), result));
     }
 

@@ -1,5 +1,6 @@
 //! The rules that turn reports into problems, one module per subject.
 
+mod addresses;
 pub(crate) mod backups;
 mod certificates;
 mod clocks;
@@ -27,7 +28,7 @@ use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
 pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let rules: [fn(&Diagnosis) -> Vec<Problem>; 32] = [
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 33] = [
         isolation::other_cluster,
         isolation::rejected_certificate,
         isolation::minority,
@@ -56,6 +57,7 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         backups::problems,
         offload::problems,
         tables::problems,
+        addresses::conflicts,
         domains::leftovers,
         domains::orphaned_targets,
         redundancy::missing_voters,

@@ -639,6 +639,13 @@ pub struct AddressChangedAtResponse {
     pub time: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NoteStaffForwardRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NoteStaffForwardResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SourceKeepsAddressRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub account: ::prost::bytes::Bytes,
@@ -1247,6 +1254,11 @@ pub mod node_admin {
         super::SourceKeepsAddressRequest,
         super::SourceKeepsAddressResponse,
     > = Method::new("/facteur.node.v1.NodeAdmin/SourceKeepsAddress");
+    /// Records that staff have set a forward, so that a leaver's account takes mail again. Needs feature level 17.
+    pub const NOTE_STAFF_FORWARD: Method<
+        super::NoteStaffForwardRequest,
+        super::NoteStaffForwardResponse,
+    > = Method::new("/facteur.node.v1.NodeAdmin/NoteStaffForward");
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CallEnvelope {
@@ -1963,6 +1975,18 @@ pub struct ProcessReport {
     /// The first accounts of its groups whose script, vacation reply or targets need the smarthost that it lacks.
     #[prost(string, repeated, tag = "35")]
     pub blocked_senders: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The addresses that disagree with the identity source, as far as a storage node has met them.
+    #[prost(message, repeated, tag = "61")]
+    pub address_conflicts: ::prost::alloc::vec::Vec<AddressConflict>,
+}
+/// An address about which an operator has to decide.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddressConflict {
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+    /// The cause, such as `owner_missing`.
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
 }
 /// How far a node's scrub of the message bodies is.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2223,6 +2247,9 @@ pub struct CheckDeliveryRequest {
 pub struct CheckDeliveryResponse {
     #[prost(bool, tag = "1")]
     pub team: bool,
+    /// An identity source gives the account's main address to somebody else.
+    #[prost(bool, tag = "2")]
+    pub has_lost_address: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HomeRequest {
@@ -2265,8 +2292,12 @@ pub struct DeliverRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SharedAliasRequest {
+    /// With a holder, it may also be a main address.
     #[prost(string, tag = "1")]
     pub alias: ::prost::alloc::string::String,
+    /// The account that the address's record names. Absent from version 0.6.0.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub holder: ::core::option::Option<::prost::bytes::Bytes>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SharedAliasResponse {

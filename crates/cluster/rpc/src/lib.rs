@@ -57,8 +57,8 @@ pub use layout_report::{LayoutReport, SlotUsage, StuckAccount, UsageReport};
 pub use links::{Link, Links, NodeAddresses};
 pub use node::{NodeClient, serve_node};
 pub use process_checks::{
-    Absence, FailingJob, LastBackup, OffloadReport, ProcessChecks, ProcessChecksClient, ProcessReport,
-    ScrubReport, ServiceReport, WaitReport,
+    Absence, AddressConflict, FailingJob, LastBackup, OffloadReport, ProcessChecks, ProcessChecksClient,
+    ProcessReport, ScrubReport, ServiceReport, WaitReport,
 };
 pub use raft::{RaftCall, RaftClient, RaftFailure, RaftHandler, RaftKind};
 pub use shared_settings::{SettingDigest, SettingsMismatch};

@@ -49,6 +49,8 @@ pub struct ProcessReport {
     pub leftover_domains: Vec<String>,
     /// The first team addresses and forwards of the node's groups with targets that stand for nobody, as `OWNER: TARGET`.
     pub orphaned_targets: Vec<String>,
+    /// The addresses that disagree with the identity source, as far as the node has met them.
+    pub address_conflicts: Vec<AddressConflict>,
     /// The first team addresses of the node's groups that keep messages, which nobody can open.
     pub teams_with_mail: Vec<String>,
     /// The first accounts of the node's groups whose script, vacation reply or targets need the smarthost that the node lacks.
@@ -96,6 +98,15 @@ pub struct ProcessReport {
     pub memory_budget_bytes: u64,
     /// Whether a storage node finds no account and no domain, so that the cluster defers all mail.
     pub is_cluster_empty: bool,
+}
+
+/// An address about which an operator has to decide.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct AddressConflict {
+    /// The address.
+    pub address: String,
+    /// The cause, such as `owner_missing`.
+    pub kind: String,
 }
 
 /// How far a node's scrub of the message bodies is.
@@ -249,10 +260,11 @@ messages! {
         name, instance, pod, version, roles, silent => silent_seconds as Seconds, certificate, listener_problem,
         disk_free_bytes, last_backup, services, leftover_domains, offload, settings_file, settings, metrics, absences,
         console_listener,
-        foreign_callers, waits, orphaned_targets, namespace, clock_offset_seconds, broken_links, rejected_certificate, queued_mail,
+        foreign_callers, waits, orphaned_targets, address_conflicts, namespace, clock_offset_seconds, broken_links, rejected_certificate, queued_mail,
         failing_jobs, full_directory, keeps_old_tables, sled_table_bytes,
         teams_with_mail, blocked_senders, saved_groups, unsaved_groups, scrub, memory_budget_bytes, is_cluster_empty,
     };
+    AddressConflict => AddressConflict { address, kind };
     ScrubReport => ScrubReport { verified_bytes, remaining_bytes, finished_seconds };
     FailingJob => FailingJob { name, failing_for => failing_seconds as Seconds, error };
     WaitReport => WaitReport { resource, node, long, timed_out, shed };

@@ -26,6 +26,8 @@ impl FeatureLevel {
     pub const QUOTA_WARNING_BY_DEFAULT: Self = Self(17);
     /// An account records whether its last import was complete.
     pub const IMPORT_OUTCOME: Self = Self(17);
+    /// An account records its owner's ID in the identity source, the aliases that their entry lists, and their absence.
+    pub const SOURCE_FINDINGS: Self = Self(17);
     /// An account records its last use, and the topology since when that is so.
     pub const LAST_USE: Self = Self(16);
     /// The level of version 0.5.0.

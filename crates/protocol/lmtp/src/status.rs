@@ -44,6 +44,7 @@ impl Status {
             RecipientRefusal::OverQuota => self.over_quota.reply(),
             RecipientRefusal::NoSpace => insufficient_storage(),
             RecipientRefusal::Temporary => try_later(),
+            RecipientRefusal::Undecided => undecided(),
         }
     }
 
@@ -82,6 +83,7 @@ impl Status {
             StoreError::Rejected(rejection) => self.rejection(rejection),
             // The disk is full, or the limit on incoming mail is reached.
             StoreError::NoSpace | StoreError::Limit(_) => insufficient_storage(),
+            StoreError::SourceUnavailable(_) => undecided(),
             StoreError::Overloaded => Reply::new(
                 ReplyCode::LOCAL_ERROR,
                 Enhanced::SYSTEM_NOT_ACCEPTING,
@@ -94,7 +96,6 @@ impl Status {
             | StoreError::OutcomeUnknown
             | StoreError::ContentUnavailable
             | StoreError::OffloadUnavailable
-            | StoreError::SourceUnavailable(_)
             | StoreError::Refused(_)
             | StoreError::Internal(_) => try_later(),
         }
@@ -209,6 +210,11 @@ fn insufficient_storage() -> Reply {
     )
 }
 
+fn undecided() -> Reply {
+    let text = "The user directory cannot confirm this recipient now (no storage fault), try again later";
+    Reply::new(ReplyCode::LOCAL_ERROR, Enhanced::SYSTEM, text)
+}
+
 fn try_later() -> Reply {
     Reply::new(ReplyCode::LOCAL_ERROR, Enhanced::SYSTEM, "Storage is not available now, try again later")
 }
@@ -253,6 +259,7 @@ mod tests {
         check(&STATUS.refusal(&RecipientRefusal::OverQuota), "452 4.2.2 ");
         check(&STATUS.refusal(&RecipientRefusal::NoSpace), "452 4.3.1 ");
         check(&STATUS.refusal(&RecipientRefusal::Temporary), "451 4.3.0 ");
+        check(&STATUS.refusal(&RecipientRefusal::Undecided), "451 4.3.0 ");
         check(&STATUS.failure(&Failure::TooLarge), "552 5.3.4 ");
         check(&STATUS.failure(&Failure::Loop), "554 5.4.6 ");
         check(&STATUS.delivered(&DeliveryOutcome::Loop), "550 5.4.6 Mail forwarding loop");

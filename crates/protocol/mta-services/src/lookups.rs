@@ -40,7 +40,9 @@ impl From<RecipientStatus> for Outcome {
         match status {
             RecipientStatus::Exists => Self::Ok,
             RecipientStatus::OverQuota | RecipientStatus::Unknown => Self::Refused,
-            RecipientStatus::Unavailable | RecipientStatus::TimedOut => Self::Unavailable,
+            RecipientStatus::Unavailable | RecipientStatus::Undecided | RecipientStatus::TimedOut => {
+                Self::Unavailable
+            }
         }
     }
 }
@@ -116,6 +118,7 @@ impl Lookups {
             let (status, value) = match timeout(storage_max, self.look_up(query)).await {
                 Ok(Ok(value)) => (RecipientStatus::Exists, value),
                 Ok(Err(RecipientRefusal::Unknown)) => (RecipientStatus::Unknown, String::new()),
+                Ok(Err(RecipientRefusal::Undecided)) => (RecipientStatus::Undecided, String::new()),
                 Ok(Err(_)) => (RecipientStatus::Unavailable, String::new()),
                 Err(_) => (RecipientStatus::TimedOut, String::new()),
             };
@@ -151,6 +154,7 @@ impl Lookups {
             Ok(Err(RecipientRefusal::OverQuota)) => RecipientStatus::OverQuota,
             Ok(Err(RecipientRefusal::Unknown)) => RecipientStatus::Unknown,
             Ok(Err(RecipientRefusal::Temporary)) => RecipientStatus::Unavailable,
+            Ok(Err(RecipientRefusal::Undecided)) => RecipientStatus::Undecided,
             Err(_) => RecipientStatus::TimedOut,
         }
     }

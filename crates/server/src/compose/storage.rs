@@ -124,7 +124,7 @@ impl Storage {
         let replicas = or_exit_on_start_error(Replicas::open(parts, assigned).await, "cannot start")?;
         placement.set(&replicas);
         replicas.resume_backfill(disk_path("blobs"), &opened);
-        describe_node(context, &replicas);
+        describe_node(context, clients, &replicas);
         let scripts = Arc::new(sieve::site_scripts(&context.settings));
         maintenance::reload_scripts(&scripts);
         let filter = SieveFilter::new(sieve::filter(&context.settings, &context.host), Arc::clone(&scripts));
@@ -281,12 +281,17 @@ pub fn with_remedy(failure: Failure, replicas: &Replicas) -> Failure {
 }
 
 /// Supplies what the node reports about its certificates and settings.
-fn describe_node(context: &ProcessContext, replicas: &Replicas) {
+fn describe_node(context: &ProcessContext, clients: &Clients, replicas: &Replicas) {
     let certificates = context.certificates.clone();
     replicas.describe_certificates(move || certificates.first_to_expire());
     let certificates = context.certificates.clone();
     let settings = context.settings.clone();
-    replicas.describe_settings(move || certificates.setting_digests(&settings));
+    let sources = clients.sources.clone();
+    replicas.describe_settings(move || {
+        let mut digests = certificates.setting_digests(&settings);
+        digests.extend(sources.as_deref().and_then(user_sources::passwd_file_digest));
+        digests
+    });
 }
 
 /// Returns whether this node leads a group that has other voters.

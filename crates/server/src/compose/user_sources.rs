@@ -6,12 +6,17 @@ use async_trait::async_trait;
 use host::exit::{Exit, Failure, OrExit};
 use mailstore::account::Account;
 use mailstore::address::Address;
+use mailstore::source_key::SourceId;
 use replicas::Replicas;
-use sasl::{AuthError, IdentityQuery, IdentitySource, KnownUser, Secret, StoredAccounts};
+use rpc::SettingDigest;
+use sasl::{AuthError, IdSearch, IdentityQuery, IdentitySource, KnownUser, Secret, StoredAccounts};
 use settings::{Settings, USER_LOOKUP_KEYS};
 use userdb::IdentitySources;
 
 use crate::options::user_sources as options;
+
+/// The name under which storage nodes compare their passwd-files.
+const PASSWD_FILE: &str = "the content of identity.passwd_file";
 
 /// Returns the user sources, or `None` if only local accounts are used. Must be called on a runtime.
 ///
@@ -27,6 +32,12 @@ pub fn sources(settings: &Settings) -> Result<Option<Arc<IdentitySources>>, Fail
     let sources = IdentitySources::new(ranked, &options::lookup_limits(settings), scheme, &key);
     let sources = sources.or_exit(Exit::Config, "settings: `identity.sources`")?;
     Ok(Some(Arc::new(sources)))
+}
+
+/// Returns what the node's peers compare with their own passwd-file.
+pub fn passwd_file_digest(sources: &IdentitySources) -> Option<SettingDigest> {
+    let digest = sources.passwd_file_digest()?;
+    Some(SettingDigest { name: PASSWD_FILE.to_owned(), digest: digest.to_vec().into() })
 }
 
 /// Returns the sources as the storage node's port.
@@ -46,6 +57,18 @@ struct ClusterSources {
     replicas: Replicas,
 }
 
+impl ClusterSources {
+    async fn check_peers_agree(&self) -> Result<(), AuthError> {
+        let keys = [&USER_LOOKUP_KEYS[..], &[PASSWD_FILE][..]].concat();
+        match self.replicas.differing_setting(&keys).await {
+            Some(key) => {
+                Err(AuthError::SourceUnavailable { detail: format!("`{key}` differs between storage nodes") })
+            }
+            None => Ok(()),
+        }
+    }
+}
+
 #[async_trait]
 impl IdentitySource for ClusterSources {
     async fn look_up(
@@ -56,11 +79,18 @@ impl IdentitySource for ClusterSources {
         let user = self.local.look_up(query, account).await?;
         let is_external = account.is_some_and(|account| account.credentials.source_link().is_some());
         let is_known = user.as_ref().is_some_and(|user| !is_external || user.profile.is_some());
-        if !is_known && let Some(key) = self.replicas.differing_setting(&USER_LOOKUP_KEYS).await {
-            let detail = format!("`{key}` differs between storage nodes");
-            return Err(AuthError::SourceUnavailable { detail });
+        if !is_known {
+            self.check_peers_agree().await?;
         }
         Ok(user)
+    }
+
+    async fn find_by_id(&self, id: &SourceId, former: &Address) -> Result<IdSearch, AuthError> {
+        let found = self.local.find_by_id(id, former).await?;
+        if matches!(found, IdSearch::Absent | IdSearch::Excluded) {
+            self.check_peers_agree().await?;
+        }
+        Ok(found)
     }
 
     async fn login_names(&self, address: &Address) -> Result<Vec<Address>, AuthError> {

@@ -228,6 +228,11 @@ impl AccountStore {
         self.inner.replication.feature_level()
     }
 
+    /// Returns whether accounts may store [what they learn](mailstore::login_method::SourceFindings) from an identity source.
+    pub fn keeps_source_findings(&self) -> bool {
+        self.feature_level() >= FeatureLevel::SOURCE_FINDINGS
+    }
+
     /// Returns the storage of message content.
     pub fn content_store(&self) -> &dyn Content {
         &*self.inner.content

@@ -122,6 +122,12 @@ impl Administration for AccountRouter {
             }
             self.note_vacancy(&before.account).await?;
         }
+        if !source.has_user
+            && !self.is_restoring
+            && let Some(placeholder) = self.placeholder_for(&before, &address).await?
+        {
+            return Box::pin(self.replace_placeholder(selector, before, placeholder)).await;
+        }
         self.rename(selector, before, address).await
     }
 

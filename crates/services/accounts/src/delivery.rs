@@ -37,6 +37,7 @@ pub fn refusal(error: &StoreError) -> RecipientRefusal {
     match error {
         StoreError::Rejected(rejection) => rejected(rejection),
         StoreError::NoSpace => RecipientRefusal::NoSpace,
+        StoreError::SourceUnavailable(_) => RecipientRefusal::Undecided,
         StoreError::Unauthorized
         | StoreError::Unavailable(_)
         | StoreError::NotLeader { .. }
@@ -46,7 +47,6 @@ pub fn refusal(error: &StoreError) -> RecipientRefusal {
         | StoreError::ContentUnavailable
         | StoreError::OffloadUnavailable
         | StoreError::Limit(_)
-        | StoreError::SourceUnavailable(_)
         | StoreError::Refused(_)
         | StoreError::Internal(_) => RecipientRefusal::Temporary,
     }

@@ -15,6 +15,7 @@ use mailstore::ports::{AccountPage, AccountSelector, Administration, BoxStream, 
 use mailstore::query::AccountInfo;
 use mailstore::target::{BoundTargets, Target};
 use mailstore::{AccountId, Refusal, StoreError};
+use topology::FeatureLevel;
 
 use crate::AccountRouter;
 use crate::addresses::check_new_address;
@@ -71,7 +72,13 @@ impl ForwardingAdministration for AccountRouter {
         Box::pin(self.check_owner_reaches(&info, &targets)).await?;
         self.check_targets(Some(own.id), &own.address, &targets, FORWARD_TARGETS_MAX).await?;
         let targets = Box::pin(self.bind_targets(&own.address, &targets)).await?;
-        self.change_forwarding(own.id, ForwardingCommand::SetForward(Forward { targets, keeps_copy })).await
+        let has_targets = !targets.is_empty();
+        self.change_forwarding(own.id, ForwardingCommand::SetForward(Forward { targets, keeps_copy }))
+            .await?;
+        if has_targets {
+            self.note_forward(&info).await?;
+        }
+        Ok(())
     }
 
     async fn forward_change(
@@ -87,8 +94,13 @@ impl ForwardingAdministration for AccountRouter {
         }
         Box::pin(self.check_owner_reaches(&info, &change.added)).await?;
         let change = self.bind_change(&info, &change, FORWARD_TARGETS_MAX).await?;
-        let command = ForwardingCommand::ChangeForward { change, keeps_copy };
-        self.change_forwarding(info.account.id, command).await
+        let has_targets = !change.added.is_empty();
+        self.change_forwarding(info.account.id, ForwardingCommand::ChangeForward { change, keeps_copy })
+            .await?;
+        if has_targets {
+            self.note_forward(&info).await?;
+        }
+        Ok(())
     }
 
     async fn vacation_set(
@@ -105,6 +117,19 @@ impl ForwardingAdministration for AccountRouter {
 }
 
 impl AccountRouter {
+    /// Lets the account of a user who has left their identity source take mail again, if staff have set its forward.
+    async fn note_forward(&self, info: &AccountInfo) -> Result<(), StoreError> {
+        let is_supported = self
+            .topology()
+            .and_then(|access| access.known().get())
+            .is_none_or(|known| known.feature_level >= FeatureLevel::SOURCE_FINDINGS);
+        if self.agent == Agent::Owner || !info.is_from_source || !is_supported {
+            return Ok(());
+        }
+        let account = info.account.id;
+        self.at_leader(account, |node| async move { node.note_staff_forward(account).await }).await
+    }
+
     async fn bind_change(
         &self,
         info: &AccountInfo,

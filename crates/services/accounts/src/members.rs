@@ -2,7 +2,7 @@
 
 use futures::future::try_join_all;
 use mailstore::account::Account;
-use mailstore::address::Address;
+use mailstore::address::{Address, AddressRecord, AddressState};
 use mailstore::border::{AccountMarks, BorderError};
 use mailstore::command::AccountCommand;
 use mailstore::domain::{DomainIndexCheck, DomainIndexEntry, DomainName};
@@ -16,6 +16,7 @@ use mailstore::{AccountId, Refusal, Rejection, StoreError};
 
 use crate::AccountRouter;
 use crate::addresses::is_removed;
+use crate::source_aliases::Confirmation;
 use crate::targets::{FoundTarget, NO_LOOKUP, Reach};
 
 /// What a target of a team address becomes in its conversion.
@@ -77,7 +78,7 @@ impl AccountRouter {
         let domain = DomainName::of(owner);
         // The refusal is the same whatever exists in another domain.
         let holder =
-            if DomainName::of(address) == domain { self.address_holder(address).await? } else { None };
+            if DomainName::of(address) == domain { Box::pin(self.user_at(address)).await? } else { None };
         let info = match holder {
             Some(holder) => self.existing_account(holder).await?,
             None => None,
@@ -92,6 +93,27 @@ impl AccountRouter {
             Some(member) => Ok((member.id, member.address)),
             None => Err(Refusal::IneligibleMember { address: address.as_str().into() }.into()),
         }
+    }
+
+    /// Returns the account of the user who has an address, and creates it for a user whom only an identity source knows.
+    async fn user_at(&self, address: &Address) -> Result<Option<AccountId>, StoreError> {
+        if let Some(account) = self.address_holder(address).await? {
+            let record = AddressRecord { address: address.clone(), account, state: AddressState::Active };
+            let holder = match self.confirm(&record).await? {
+                Confirmation::Holder(holder) => Some(holder),
+                Confirmation::Released => self.address_holder(address).await?,
+            };
+            if holder.is_some() {
+                return Ok(holder);
+            }
+        }
+        // A user whom the old server still serves sees no shared mailbox.
+        if self.backends().default_backends.of(address).is_some() {
+            return Ok(None);
+        }
+        let created =
+            self.at_leader(address.slot(), |node| async move { node.auto_provision(address).await });
+        Ok(created.await?.map(|record| record.account))
     }
 
     /// Returns the members who are listed under these addresses, or else have them. The former needs no answer from their groups.

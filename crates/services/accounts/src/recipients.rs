@@ -6,16 +6,19 @@
 use mailstore::address::{Address, AddressRecord, AddressState};
 use mailstore::backend::{BackendServer, passthrough_account_id};
 use mailstore::envelope_address::{EnvelopeAddress, Reading};
-use mailstore::ports::{BackendDelivery, Recipient, RecipientRefusal};
+use mailstore::ports::{Acceptance, BackendDelivery, Recipient, RecipientRefusal};
 use mailstore::{AccountId, StoreError};
 
 use router::{Deferral, log_outage};
 
 use crate::AccountRouter;
 use crate::delivery::refusal;
+use crate::source_aliases::Confirmation;
 
 /// A user and detail that nobody has, with which a backend is asked what it accepts.
 const UNUSED: &str = "facteur.probe";
+/// Maximum number of records of one address that are confirmed in a row, while it passes from one account to the next.
+const CONFIRMATIONS_MAX: usize = 3;
 
 /// One reading of the address as it was sent, and the same reading in the target of its alias domain.
 #[derive(Clone, Copy)]
@@ -95,7 +98,7 @@ impl AccountRouter {
         deferral: &Deferral,
     ) -> Result<Recipient, RecipientRefusal> {
         let whole = sent.whole();
-        if let Some(account) = self.local_account(whole).await? {
+        if let Some(account) = self.local_account(whole, purpose).await? {
             let by = Candidate { sent: whole, target: whole };
             check_holder(deferral, purpose, by.spellings())?;
             return self.accept_recipient(Found { account, by }, purpose).await;
@@ -103,7 +106,7 @@ impl AccountRouter {
         let target = self.in_target_domain(sent).await?;
         let readings = sent.readings(self.delimiters()).into_iter().zip(target.readings(self.delimiters()));
         let candidates: Vec<_> = readings.map(|(sent, target)| Candidate { sent, target }).collect();
-        let local = self.find_local(&candidates).await?;
+        let local = self.find_local(&candidates, purpose).await?;
         let is_longer =
             |candidate: &&Candidate<'_>| local.is_none_or(|found| found.by.sent != candidate.sent);
         let longer: Vec<_> = candidates.iter().take_while(is_longer).copied().collect();
@@ -164,17 +167,41 @@ impl AccountRouter {
         }
     }
 
-    /// Returns the account that has a user as its address or alias. An identity source may share an alias among several users.
-    async fn local_account(&self, reading: Reading<'_>) -> Result<Option<AccountId>, RecipientRefusal> {
-        match self.local_record(reading).await? {
-            Some(AddressRecord { address, account, state: AddressState::Alias }) => {
-                let alias = &address;
-                let shared =
-                    self.at_leader(alias.slot(), |node| async move { node.shared_alias(alias).await });
-                Ok(Some(shared.await.map_err(temporary)?.unwrap_or(account)))
+    /// Returns the account that has a user as its address or alias, as far as the identity source agrees. For a delivery, a main
+    /// address is confirmed only if the check of its account raises a doubt, which saves a call.
+    async fn local_account(
+        &self,
+        reading: Reading<'_>,
+        purpose: Purpose,
+    ) -> Result<Option<AccountId>, RecipientRefusal> {
+        let mut released = None;
+        for _ in 0..CONFIRMATIONS_MAX {
+            let Some(record) = self.local_record(reading).await? else { return Ok(None) };
+            let is_trusted = record.state == AddressState::Active && matches!(purpose, Purpose::Delivery(_));
+            // During a rename, an address that the account does not have still leads to it.
+            if is_trusted || released.as_ref() == Some(&record) {
+                return Ok(Some(record.account));
             }
-            record => Ok(record.map(|record| record.account)),
+            match Box::pin(self.confirm(&record)).await.map_err(temporary)? {
+                Confirmation::Holder(account) => return Ok(Some(account)),
+                Confirmation::Released => released = Some(record),
+            }
         }
+        Err(RecipientRefusal::Temporary)
+    }
+
+    /// Returns the account of the user whom the identity source gives a candidate to, whoever had it a moment ago.
+    async fn confirmed_holder(&self, by: Candidate<'_>) -> Result<Option<AccountId>, RecipientRefusal> {
+        let target = Some(by.target).filter(|target| *target != by.sent);
+        for reading in [Some(by.sent), target].into_iter().flatten() {
+            if let Some(account) = self.local_account(reading, Purpose::Routing).await? {
+                return Ok(Some(account));
+            }
+        }
+        if self.default_backend(&by.target.address()).is_some() {
+            return Ok(None);
+        }
+        Ok(self.find_in_sources(&[by]).await?.map(|found| found.account))
     }
 
     async fn local_record(&self, reading: Reading<'_>) -> Result<Option<AddressRecord>, RecipientRefusal> {
@@ -203,13 +230,14 @@ impl AccountRouter {
     async fn find_local<'a>(
         &self,
         candidates: &[Candidate<'a>],
+        purpose: Purpose,
     ) -> Result<Option<Found<'a>>, RecipientRefusal> {
         for &by in candidates {
             // The caller has looked up the whole address.
             let sent = by.sent.detail().map(|_| by.sent);
             let target = Some(by.target).filter(|target| *target != by.sent);
             for reading in [sent, target].into_iter().flatten() {
-                if let Some(account) = self.local_account(reading).await? {
+                if let Some(account) = self.local_account(reading, purpose).await? {
                     return Ok(Some(Found { account, by }));
                 }
             }
@@ -323,15 +351,26 @@ impl AccountRouter {
 
     async fn accept_recipient(
         &self,
-        Found { account, by }: Found<'_>,
+        Found { mut account, by }: Found<'_>,
         purpose: Purpose,
     ) -> Result<Recipient, RecipientRefusal> {
-        let checked = match purpose {
-            Purpose::Delivery(size) => self.check_recipient(account, size).await,
-            Purpose::Sending | Purpose::Routing => Ok((None, false)),
-        };
+        let mut checked = Ok((None, Acceptance::default()));
+        if let Purpose::Delivery(size) = purpose {
+            checked = self.check_recipient(account, size).await;
+            let is_doubtful = match &checked {
+                Ok((_, accepted)) => accepted.has_lost_address,
+                Err(error) => matches!(error, StoreError::Rejected(_) | StoreError::SourceUnavailable(_)),
+            };
+            if is_doubtful
+                && let Some(holder) = Box::pin(self.confirmed_holder(by)).await?
+                && holder != account
+            {
+                account = holder;
+                checked = self.check_recipient(account, size).await;
+            }
+        }
         let checked = self.log_refusal(Some(account), checked).inspect_err(log_outage);
-        let (backend, passes_on) = checked.map_err(|error| refusal(&error))?;
+        let (backend, Acceptance { passes_on, .. }) = checked.map_err(|error| refusal(&error))?;
         // A backend does not know the alias domains of this cluster.
         let reading = if backend.is_some() { by.target } else { by.sent };
         Ok(Recipient {
@@ -344,17 +383,17 @@ impl AccountRouter {
     }
 
     /// Returns the account's backend if it has one; otherwise checks that the account accepts a message of this size. Also returns
-    /// whether it passes mail on.
+    /// what it will do with the message.
     async fn check_recipient(
         &self,
         account: AccountId,
         size: u64,
-    ) -> Result<(Option<BackendServer>, bool), StoreError> {
+    ) -> Result<(Option<BackendServer>, Acceptance), StoreError> {
         if let Some(backend) = self.backend_for_delivery(account).await? {
-            return Ok((Some(backend), false));
+            return Ok((Some(backend), Acceptance::default()));
         }
         let checked = self.at_leader(account, |node| async move { node.check_delivery(account, size).await });
-        Ok((None, checked.await?.passes_on))
+        Ok((None, checked.await?))
     }
 }
 
@@ -384,5 +423,9 @@ async fn accepts(
 #[expect(clippy::needless_pass_by_value, reason = "an argument of `map_err`")]
 pub(crate) fn temporary(error: StoreError) -> RecipientRefusal {
     log_outage(&error);
-    RecipientRefusal::Temporary
+    if matches!(error, StoreError::SourceUnavailable(_)) {
+        RecipientRefusal::Undecided
+    } else {
+        RecipientRefusal::Temporary
+    }
 }

@@ -31,7 +31,7 @@ impl AccountRouter {
                 Ok(Some(found))
             }
             // The account has been renamed or removed since the copy was queued.
-            (Ok(_) | Err(RecipientRefusal::Unknown), Some(account)) => {
+            (Ok(_) | Err(RecipientRefusal::Unknown | RecipientRefusal::Undecided), Some(account)) => {
                 let readings = address.readings(self.delimiters());
                 let detail = readings.last().and_then(|reading| reading.detail()).map(str::to_owned);
                 Ok(Some(Recipient { address, account, detail, backend: None, passes_on: false }))

@@ -77,7 +77,7 @@ impl Authenticator {
             guard: Arc::new(LoginGuard::new(&options.limiter, options.cache, environment)),
             hashers: Pool::new(environment.blocking_work(), options.hashers, options.hashers_waiting),
             logins: AdmissionQueue::fixed(options.hashers, options.hashers_waiting),
-            provisioner: Provisioner { store: store.clone(), identities },
+            provisioner: Provisioner::new(store.clone(), identities),
             decoy: RwLock::new(decoy),
             missing_scram: Notify::new(),
             master_admitted: Notify::new(),

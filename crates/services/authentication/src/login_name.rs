@@ -2,9 +2,7 @@
 //!
 //! The account stores such names, so that it follows its source without its owner's password: in tickets, app passwords and deliveries.
 
-use std::time::Duration;
-
-use mailstore::account::{Account, AccountState, Credentials};
+use mailstore::account::{Account, Credentials};
 use mailstore::address::Address;
 use mailstore::login::Protocols;
 use mailstore::login_method::{LoginMethod, OwnerLookup, SourceLink};
@@ -13,12 +11,6 @@ use mailstore_engine::read;
 use sasl::{IdentityQuery, KnownUser, UserProfile};
 
 use crate::provisioning::{Provisioner, has_address};
-
-/// How long the mail of a missing owner is deferred, if they may only have a new login name. It is longer than the five days for which
-/// MTAs usually retry a message.
-const MISSING_OWNER_DEFERRAL: Duration = Duration::from_hours(7 * 24);
-/// The temporary error for that mail.
-const OWNER_MISSING: StoreError = StoreError::SourceUnavailable(SourceOutage::OwnerMissing);
 
 impl Provisioner {
     /// Repeats a query for an account's address under its login names, and then under one that the source lists for the address.
@@ -101,99 +93,31 @@ impl Provisioner {
         Ok(locked)
     }
 
-    /// Decides about the mail of an account whose address the source does not have. Its login names tell whether the owner has left,
-    /// or only one of the account and the source has been given a new address.
-    ///
-    /// # Errors
-    /// [`Rejection::NoSuchAddress`] if the owner has left, and a temporary error while that is unclear.
-    pub(crate) async fn check_changed_address(
+    /// Returns the owner of a renamed account, if the source still has the former address under one of their login names.
+    pub(crate) async fn find_at_former_address(
         &self,
         account: &Account,
         link: &SourceLink,
-    ) -> Result<(), StoreError> {
-        if matches!(account.state, AccountState::Removed { .. }) {
-            return Err(Rejection::NoSuchAddress.into());
-        }
-        let Some(linked) = link.address() else {
-            return Err(self.refuse_unless_renamed(account).await);
+    ) -> Result<Option<UserProfile>, StoreError> {
+        let Some(former) = link.address().filter(|linked| **linked != account.address) else {
+            return Ok(None);
         };
         let mut names = link.names().to_vec();
         // The name may have changed since the last login, unless the former address is a successor's.
-        if *linked != account.address
-            && let Some((name, _)) = self.find_listed(linked).await?
-            && !self.has_other_holder(linked, account).await?
+        if let Some((name, _)) = self.find_listed(former).await?
+            && !self.has_other_holder(former, account).await?
         {
             names.push(name);
         }
-        let mut has_new_address = false;
         for name in names {
-            let query = IdentityQuery::for_mail(name);
-            let profile = self.ask_for_profile(&query, None).await?;
-            let Some(profile) = profile.filter(|profile| !profile.conflicts_with(account)) else {
-                continue;
-            };
-            if Address::candidates(profile.address.as_str()).contains(linked) {
-                tracing::debug!(account = %account.id, %linked, "accepting mail for a renamed account whose identity source has its former address");
-                self.note_owner_found(account, link).await;
-                return Ok(());
-            }
-            // With an account of their own, the user of that name is somebody else.
-            if !self.has_other_holder(&profile.address, account).await? {
-                tracing::warn!(
-                    account = %account.id, address = %account.address, login_name = %query.name, new_address = %profile.address,
-                    "the identity source has another address for an account's login name, so its mail is deferred; for the same \
-                     person run `facteur account rename ADDRESS NEW_ADDRESS`, and otherwise remove the account"
-                );
-                has_new_address = true;
+            if let Some(user) = self.ask_for_profile(&IdentityQuery::for_mail(name), None).await?
+                && !user.conflicts_with(account)
+                && Address::candidates(user.address.as_str()).contains(former)
+            {
+                return Ok(Some(user));
             }
         }
-        if has_new_address {
-            return Err(SourceOutage::OtherOwner.into());
-        }
-        Err(self.refuse_for_missing_owner(account, link).await)
-    }
-
-    /// Returns the error for the mail of an account whose owner has none of its login names. A source that cannot be searched by
-    /// address gives the same answer for a new login name as for a user who has left, so the mail is deferred at first.
-    async fn refuse_for_missing_owner(&self, account: &Account, link: &SourceLink) -> StoreError {
-        let now = self.store.steady_now();
-        match link.owner_lookup() {
-            OwnerLookup::ByAddress => return Rejection::NoSuchAddress.into(),
-            OwnerLookup::MissingSince(since) if since.after(MISSING_OWNER_DEFERRAL) <= now => {
-                tracing::info!(
-                    account = %account.id, address = %account.address,
-                    "the identity source has not found an account's owner for seven days, so its mail is rejected; if they have a new \
-                     login name, run `facteur account passwd ADDRESS --from-source --login-name NAME`"
-                );
-                return Rejection::NoSuchAddress.into();
-            }
-            OwnerLookup::MissingSince(_) => {}
-            OwnerLookup::ByLoginName => {
-                let missing = OwnerLookup::MissingSince(now);
-                self.store_owner_lookup(account, link, missing).await;
-            }
-        }
-        tracing::warn!(
-            account = %account.id, address = %account.address,
-            "the identity source does not find an account's owner by their login names, so its mail is deferred for seven days and then \
-             rejected; if they have a new name, run `facteur account passwd ADDRESS --from-source --login-name NAME`, and if they have \
-             left, remove the account"
-        );
-        OWNER_MISSING
-    }
-
-    /// Records that a delivery has found an account's owner, so that a later absence gets the whole deferral again.
-    pub(crate) async fn note_owner_found(&self, account: &Account, link: &SourceLink) {
-        if matches!(link.owner_lookup(), OwnerLookup::MissingSince(_)) {
-            self.store_owner_lookup(account, link, OwnerLookup::ByLoginName).await;
-        }
-    }
-
-    async fn store_owner_lookup(&self, account: &Account, link: &SourceLink, lookup: OwnerLookup) {
-        let credentials = link.clone().with_owner_lookup(lookup).into();
-        if let Err(error) = Box::pin(self.replace_credentials(account, credentials)).await {
-            tracing::debug!(account = %account.id, %error, "failed to store whether an account's owner is missing; the next delivery tries again");
-        }
+        Ok(None)
     }
 
     /// Stores the name with which the owner of a locally led account has given the source's password, if the source does not find them
@@ -217,7 +141,7 @@ impl Provisioner {
     /// Returns the credentials that give an account to its user in the source, under this login name or one that the source lists.
     ///
     /// # Errors
-    /// As [`credentials_from_source`](Self::credentials_from_source), and [`Rejection::Secret`] if the name is not its owner's.
+    /// As [`link_from_source`](Self::link_from_source), and [`Rejection::Secret`] if the name is not its owner's.
     pub(crate) async fn link_again(
         &self,
         mut account: Account,
@@ -233,9 +157,9 @@ impl Provisioner {
             None => self.find_listed(&account.address).await?.map(|(name, _)| name),
         };
         if let Some(name) = name {
-            account.credentials = self.credentials_with_name(&account, &name).await?;
+            account.credentials = self.link_with_name(&account, &name).await?.into();
         }
-        self.credentials_from_source(&account).await
+        Ok(self.link_from_source(&account).await?.into())
     }
 
     /// Returns whether the source's password no longer opens an account, because that was secured and its own password takes precedence.
@@ -258,8 +182,8 @@ impl Provisioner {
         if by_address.is_some_and(|known| is_owner(&known, account)) {
             return Ok(());
         }
-        let linked =
-            Account { credentials: self.credentials_with_name(account, name).await?, ..account.clone() };
+        let link = self.link_with_name(account, name).await?;
+        let linked = Account { credentials: link.clone().into(), ..account.clone() };
         // There is no room for another name.
         if linked.credentials == account.credentials {
             return Ok(());
@@ -272,23 +196,23 @@ impl Provisioner {
             );
             return Ok(());
         }
-        self.replace_credentials(account, linked.credentials).await?;
+        self.store_link(account, link).await?;
         tracing::info!(account = %account.id, login_name = %name, "an account follows its identity source under a login name");
         Ok(())
     }
 
-    async fn has_other_holder(&self, address: &Address, account: &Account) -> Result<bool, StoreError> {
+    pub(crate) async fn has_other_holder(
+        &self,
+        address: &Address,
+        account: &Account,
+    ) -> Result<bool, StoreError> {
         let router = self.store.router()?;
         let holder = Box::pin(router.account_of_address(address)).await?;
         Ok(holder.is_some_and(|holder| holder != account.id))
     }
 
-    /// Returns an account's credentials with one more login name, and without those that are no longer its owner's.
-    async fn credentials_with_name(
-        &self,
-        account: &Account,
-        name: &Address,
-    ) -> Result<Credentials, StoreError> {
+    /// Returns an account's link with one more login name, and without those that are no longer its owner's.
+    async fn link_with_name(&self, account: &Account, name: &Address) -> Result<SourceLink, StoreError> {
         let link = account.credentials.source_link().unwrap_or_default();
         let mut names = Vec::new();
         for stored in link.names() {
@@ -300,7 +224,7 @@ impl Provisioner {
             names.push(name.clone());
         }
         let lookup = Box::pin(self.probe_owner_lookup(account)).await?;
-        Ok(link.with_names(account.address.clone(), names).with_owner_lookup(lookup).into())
+        Ok(link.with_names(account.address.clone(), names).with_owner_lookup(lookup))
     }
 
     /// Returns how the source finds an account's owner for mail. That can be tested only while it has them.
@@ -326,7 +250,7 @@ impl Provisioner {
     }
 
     /// Returns the profile of the user whom an external source finds under the query's name alone.
-    async fn ask_for_profile(
+    pub(crate) async fn ask_for_profile(
         &self,
         query: &IdentityQuery,
         account: Option<&Account>,

@@ -1,39 +1,42 @@
-//! Auto-provisioning for users of external identity sources. An account is created at the first login or delivery, and
-//! its quota and address then follow the source. A user who is removed from the source can neither log in nor receive mail,
-//! but their data is kept.
+//! Auto-provisioning for users of external identity sources. An account is created at the first login or delivery, and then
+//! [follows](crate::following) the source.
 
 use std::sync::Arc;
 
 use account_store::{AccountStore, tables};
 use accounts::AccountToProvision;
 use futures::future::BoxFuture;
-use mailstore::account::{Account, Credentials, QuotaChange, QuotaLimits};
+use mailstore::account::{Account, QuotaChange, QuotaLimits};
 use mailstore::address::{Address, AddressRecord, AddressState};
-use mailstore::border::{AccountMarks, SourceValues};
-use mailstore::command::{AccountCommand, Command, Subject};
+use mailstore::border::SourceValues;
 use mailstore::domain::DomainName;
+use mailstore::limits::ALIASES_MAX;
 use mailstore::login_method::{LoginMethod, SourceLink};
-use mailstore::ports::{AccountSelector, Administration};
+use mailstore::ports::{AccountSelector, Administration, RecipientRefusal};
 use mailstore::source_key::SourceKey;
 use mailstore::{AccountId, Rejection, SourceOutage, StoreError};
 use sasl::{IdentityQuery, IdentitySource, KnownUser, UserProfile};
 
+use crate::conflicts::{Conflict, Conflicts};
+use crate::links::LinkLocks;
 use crate::vacated_address::Evidence;
 
-/// The error when an account cannot take its user's new address. It is temporary: an operator has to remove the cause.
-const NOT_RENAMED: StoreError = StoreError::SourceUnavailable(SourceOutage::NotRenamed);
 /// A domain in which no user has an address (RFC 2606).
 pub(crate) const NO_DOMAIN: &str = "facteur.invalid";
-/// Maximum number of aliases by which the owner of an account is looked for.
-const ALIAS_LOOKUPS_MAX: usize = 16;
 
 /// Looks users up in the identity sources, and creates and updates their accounts.
 pub struct Provisioner {
     pub(crate) store: AccountStore,
     pub(crate) identities: Arc<dyn IdentitySource>,
+    pub(crate) conflicts: Conflicts,
+    pub(crate) link_locks: Box<LinkLocks>,
 }
 
 impl Provisioner {
+    pub(crate) fn new(store: AccountStore, identities: Arc<dyn IdentitySource>) -> Self {
+        Self { store, identities, conflicts: Conflicts::default(), link_locks: Box::default() }
+    }
+
     /// Returns whether this node has an identity source besides the stored accounts.
     #[must_use]
     pub fn has_sources(&self) -> bool {
@@ -105,11 +108,12 @@ impl Provisioner {
             && let Some(info) = Box::pin(router.account_with_key(key)).await?
         {
             return Ok(AddressRecord {
-                address: self.sync_address(&info.account, &profile).await?,
+                address: Box::pin(self.sync_address(&info.account, &profile)).await?,
                 account: info.account.id,
                 state: AddressState::Active,
             });
         }
+        Box::pin(router.free_for_user(&profile.address, profile.key.as_ref())).await?;
         if let Some(record) = router.record_in_use(&profile.address).await?
             && !Box::pin(router.dissolve_source_team(record.account)).await?
         {
@@ -129,7 +133,13 @@ impl Provisioner {
             tracing::info!(%address, "the identity source does not find the user by their mail address");
             LoginMethod::Unset
         };
-        self.account_for(profile, method).await
+        let has_key = profile.key.is_some();
+        let record = Box::pin(self.account_for(profile, method)).await?;
+        if has_key {
+            // The account's leader stores the ID, so that even an account without mail follows a new address.
+            drop(Box::pin(router.check_account(record.account)).await);
+        }
+        Ok(record)
     }
 
     /// Fails if the account that holds a user's address is someone else's. An alias proves nothing, so the source
@@ -141,34 +151,39 @@ impl Provisioner {
         let holder = self.store.router()?.stored_account(&AccountSelector::Id(record.account)).await?;
         let has_other_id = SourceKey::conflict(profile.key.as_ref(), holder.source_key.as_ref());
         if has_address(&holder.account, &profile.address) {
-            return if has_other_id { Err(report_other_owner(&holder.account)) } else { Ok(()) };
+            return if has_other_id { Err(self.report_other_user(&holder.account)) } else { Ok(()) };
         }
         let owner = self.find_recipient(&holder.account.address, None).await?;
         if has_other_id || owner.is_none_or(|owner| owner.address != profile.address) {
             // The alias may be the account's former address, which the source has yet to give up.
             Box::pin(self.check_not_vacated(&profile.address, Evidence::MayBeStale)).await?;
-            return Err(report_alias(record.account, &profile.address));
+            return Err(self.report_alias(&profile.address));
         }
         Ok(())
     }
 
-    /// Returns the credentials that tie an account to the user who has its address, and reserves their key.
+    /// Returns the link that ties an account to the user who has its address, and reserves their key.
     ///
     /// # Errors
     /// [`Rejection::Secret`] if there is no such user, so that all mail would bounce, and [`Rejection::AddressTaken`] if they have
     /// another account.
-    pub(crate) async fn credentials_from_source(&self, account: &Account) -> Result<Credentials, StoreError> {
+    pub(crate) async fn link_from_source(&self, account: &Account) -> Result<SourceLink, StoreError> {
         let link = account.credentials.source_link();
         // With a password of its own, the account would be found instead of the source's user.
         let tied = link.is_some().then_some(account);
         let user = self.find_recipient(&account.address, tied).await?;
-        let key = user.ok_or(Rejection::Secret)?.key;
+        let UserProfile { key, id, .. } = user.ok_or(Rejection::Secret)?;
         if let Some(key) = &key
             && !self.store.router()?.reserve_key(key, account.id).await?
         {
             return Err(Rejection::AddressTaken.into());
         }
-        Ok(link.unwrap_or_default().with_key(key).into())
+        let link = link.unwrap_or_default().with_key(key);
+        Ok(if self.store.keeps_source_findings() {
+            link.with_findings(|findings| findings.id = id)
+        } else {
+            link
+        })
     }
 
     /// Returns the address record of a user who authenticated with an access token, creating the account if needed.
@@ -187,6 +202,13 @@ impl Provisioner {
         profile: UserProfile,
         method: LoginMethod,
     ) -> Result<AddressRecord, StoreError> {
+        let method = match method {
+            LoginMethod::AtSource(link) if self.store.keeps_source_findings() => {
+                let listed = profile.aliases.iter().take(ALIASES_MAX).cloned().collect();
+                LoginMethod::AtSource(link.with_findings(|findings| findings.listed = listed))
+            }
+            method => method,
+        };
         let account = AccountToProvision {
             address: profile.address,
             credentials: method.into(),
@@ -198,7 +220,7 @@ impl Provisioner {
         if Address::candidates(account.address.as_str()).contains(&record.address) {
             Ok(record)
         } else {
-            Err(report_alias(record.account, &account.address))
+            Err(self.report_alias(&account.address))
         }
     }
 
@@ -228,11 +250,19 @@ impl Provisioner {
     }
 
     /// Renames the account of a user whose address has changed, and returns its address.
-    async fn sync_address(&self, account: &Account, profile: &UserProfile) -> Result<Address, StoreError> {
+    pub(crate) async fn sync_address(
+        &self,
+        account: &Account,
+        profile: &UserProfile,
+    ) -> Result<Address, StoreError> {
         if has_address(account, &profile.address) {
             return Ok(account.address.clone());
         }
         let router = self.store.router()?;
+        Box::pin(router.confirm_alias(&profile.address)).await?;
+        if router.account_of_address(&profile.address).await?.is_some_and(|holder| holder != account.id) {
+            return Ok(account.address.clone());
+        }
         let address =
             router.follow_address(account.id, &account.address, &profile.address, &profile.aliases).await?;
         if address != account.address && profile.aliases.contains(&account.address) {
@@ -241,7 +271,7 @@ impl Provisioner {
         Ok(address)
     }
 
-    /// Ties a locally led account without a password to the user who has its address, and copies their quota.
+    /// Ties a locally led account without a password to the user who has its address, and copies their quota and findings.
     ///
     /// # Errors
     /// Only [`SourceOutage::OtherOwner`], if that user has another account.
@@ -258,7 +288,7 @@ impl Provisioner {
             match Box::pin(self.tie(account)).await {
                 Ok(()) => {}
                 Err(StoreError::Rejected(Rejection::AddressTaken)) => {
-                    return Err(report_other_owner(account));
+                    return Err(self.report_other_user(account));
                 }
                 Err(error) => {
                     tracing::debug!(account = %account.id, %error, "failed to tie an account to its identity source; will retry")
@@ -266,7 +296,38 @@ impl Provisioner {
             }
         }
         self.sync_quota(account, profile).await;
+        if let Err(error) = Box::pin(self.sync_findings(account, profile)).await {
+            tracing::debug!(account = %account.id, %error, "failed to store what the identity source lists for an account; will retry");
+        }
         Ok(())
+    }
+
+    /// Stores the ID of an account's owner, and marks those of its aliases as the source's that their entry lists. Only a lookup for
+    /// mail adds or releases an alias, because the entries of a user's login names may differ.
+    async fn sync_findings(&self, account: &Account, profile: &UserProfile) -> Result<(), StoreError> {
+        let Some(link) = account.credentials.source_link() else { return Ok(()) };
+        if profile.is_stale || !self.store.keeps_source_findings() {
+            return Ok(());
+        }
+        let mut listed: Vec<_> = profile
+            .aliases
+            .iter()
+            .filter(|alias| !link.findings().listed.contains(*alias))
+            .cloned()
+            .collect();
+        if !listed.is_empty() {
+            let held = self.store.read_account(account.id, tables::account_info).await?.aliases;
+            listed.retain(|alias| held.contains(alias));
+        }
+        let is_tied = profile.is_tied_to(account);
+        self.update_findings(account, |findings| {
+            findings.listed.extend(listed.iter().cloned());
+            findings.has_staff_forward = false;
+            if is_tied {
+                findings.id.clone_from(&profile.id);
+            }
+        })
+        .await
     }
 
     /// Like [`sync`](Self::sync), for a login whose lookup ran on another node, which has chosen the account.
@@ -278,21 +339,8 @@ impl Provisioner {
     }
 
     async fn tie(&self, account: &Account) -> Result<(), StoreError> {
-        let credentials = self.credentials_from_source(account).await?;
-        self.replace_credentials(account, credentials).await
-    }
-
-    /// Replaces the credentials without ending a session, unless somebody has set others since the account was read.
-    pub(crate) async fn replace_credentials(
-        &self,
-        account: &Account,
-        credentials: Credentials,
-    ) -> Result<(), StoreError> {
-        let command = Command::Account(AccountCommand::UpgradeCredentials {
-            credentials,
-            version: account.credentials_version,
-        });
-        self.store.propose_for(Subject::Account(account.id), None, command).await.map(drop)
+        let link = self.link_from_source(account).await?;
+        self.store_link(account, link).await
     }
 
     /// Returns the user of an external source who receives the mail for an address.
@@ -301,33 +349,35 @@ impl Provisioner {
         address: &Address,
         account: Option<&Account>,
     ) -> Result<Option<UserProfile>, StoreError> {
-        let find = async |address: &Address, account| {
-            let query = IdentityQuery::for_mail(address.clone());
-            let found = self.look_up_in_sources(&query, account).await?;
-            Ok::<_, StoreError>(found.and_then(|user| user.profile))
-        };
-        let Some(profile) = find(address, account).await? else {
+        let found = self.look_up_in_sources(&IdentityQuery::for_mail(address.clone()), account).await?;
+        let Some(profile) = found.and_then(|user| user.profile) else {
             return Ok(None);
         };
         let is_tied = account.is_some_and(|account| profile.is_tied_to(account));
+        Ok((is_tied || Box::pin(self.is_meant_for(address, &profile)).await?).then_some(profile))
+    }
+
+    /// Returns whether the source maps an address to a user on purpose, and not by ignoring the domain, as the filter `(uid=%n)` does.
+    pub(crate) async fn is_meant_for(
+        &self,
+        address: &Address,
+        profile: &UserProfile,
+    ) -> Result<bool, StoreError> {
         let domain = DomainName::of(address);
-        if is_tied
-            || domain.is_none()
-            || domain == DomainName::of(&profile.address)
-            || profile.aliases.contains(address)
+        if domain.is_none() || domain == DomainName::of(&profile.address) || profile.aliases.contains(address)
         {
-            return Ok(Some(profile));
+            return Ok(true);
         }
-        // Either the source maps this address to the user on purpose, or it ignores the domain, as the filter `(uid=%n)` does.
         let Some(anywhere) = DomainName::parse(NO_DOMAIN).and_then(|name| name.address_for(address)) else {
-            return Ok(None);
+            return Ok(false);
         };
+        let found = self.look_up_in_sources(&IdentityQuery::for_mail(anywhere), None).await?;
         let ignores_domain =
-            find(&anywhere, None).await?.is_some_and(|found| found.address == profile.address);
+            found.and_then(|user| user.profile).is_some_and(|found| found.address == profile.address);
         if ignores_domain {
             tracing::debug!(%address, "ignoring a user of another domain whom the identity source finds by the local part");
         }
-        Ok((!ignores_domain).then_some(profile))
+        Ok(!ignores_domain)
     }
 
     /// Returns what the source determines for a locally led account.
@@ -339,8 +389,13 @@ impl Provisioner {
                 ..SourceValues::default()
             });
         };
-        let found = Box::pin(self.find_recipient(&account.address, Some(&account))).await?;
-        let own = found.filter(|profile| !profile.conflicts_with(&account));
+        let found =
+            Box::pin(self.ask_sources(&IdentityQuery::for_mail(account.address.clone()), Some(&account)))
+                .await?;
+        let own = match found.and_then(|user| user.profile) {
+            Some(user) if self.is_owner_by_address(&account, &user).await? => Some(user),
+            Some(_) | None => None,
+        };
         let could_refill_address = own.is_some() && Box::pin(self.could_refill_address(&account)).await;
         Ok(own.map_or_else(SourceValues::default, |profile| SourceValues {
             has_user: true,
@@ -349,64 +404,6 @@ impl Provisioner {
             // Only the key leads back to a renamed account.
             address: (profile.key.is_some() && link.key().is_some()).then_some(profile.address),
         }))
-    }
-
-    /// Checks that the account's owner is still in their identity source. Mail is accepted while the source is
-    /// unreachable.
-    ///
-    /// # Errors
-    /// [`Rejection::NoSuchAddress`] if they were removed, and a temporary error if another user has their address now, or
-    /// their login name has another address or may have changed, or the source has yet to follow a rename.
-    pub fn check_owner(&self, account: AccountId) -> BoxFuture<'_, Result<(), StoreError>> {
-        Box::pin(async move {
-            let account = self.store.read_account(account, tables::account).await?;
-            let followed = if account.marks.has(AccountMarks::TEAM_FROM_SOURCE) {
-                Box::pin(self.follow_members(&account)).await
-            } else if let Some(link) = account.credentials.source_link() {
-                Box::pin(self.follow_owner(&account, &link)).await
-            } else {
-                Ok(())
-            };
-            match followed {
-                Err(StoreError::SourceUnavailable(SourceOutage::Timeout | SourceOutage::SharedAddress)) => {
-                    Ok(())
-                }
-                checked => checked,
-            }
-        })
-    }
-
-    async fn follow_owner(&self, account: &Account, link: &SourceLink) -> Result<(), StoreError> {
-        let query = IdentityQuery::for_mail(account.address.clone());
-        let found = match self.look_up_in_sources(&query, Some(account)).await? {
-            Some(KnownUser { profile: None, .. }) => return Ok(()),
-            Some(KnownUser { profile, .. }) => profile,
-            None if link.key().is_some() => self.find_by_alias(account).await?,
-            None => None,
-        };
-        let Some(profile) = found else {
-            return Box::pin(self.check_changed_address(account, link)).await;
-        };
-        if profile.conflicts_with(account) && has_address(account, &profile.address) {
-            return Err(report_other_owner(account));
-        }
-        self.note_owner_found(account, link).await;
-        if profile.is_tied_to(account) {
-            self.sync_address(account, &profile).await?;
-        }
-        self.sync(account, &profile).await
-    }
-
-    /// Finds the owner of a tied account after one of its aliases has replaced their address.
-    async fn find_by_alias(&self, account: &Account) -> Result<Option<UserProfile>, StoreError> {
-        let info = self.store.read_account(account.id, tables::account_info).await?;
-        for alias in info.aliases.iter().take(ALIAS_LOOKUPS_MAX) {
-            let found = self.find_recipient(alias, None).await?;
-            if found.as_ref().is_some_and(|profile| profile.key == info.source_key) {
-                return Ok(found);
-            }
-        }
-        Ok(None)
     }
 
     /// Returns the address record of a recipient that an identity source knows, creating the account if needed.
@@ -425,42 +422,44 @@ impl Provisioner {
                     return Box::pin(self.provision_shared(address)).await?.map(Some).ok_or(error);
                 }
             };
-            let wanted = Address::candidates(profile.address.as_str());
-            let is_tied = profile.key.is_some();
-            let record = self.provision(profile, Evidence::MayBeStale).await?;
-            if !is_tied || wanted.contains(&record.address) {
-                return Ok(Some(record));
-            }
-            // The account could not follow its user. Unless the source still knows its address, the mail would bounce.
-            match self.find_recipient(&record.address, None).await? {
-                Some(_) => Ok(Some(record)),
-                None => Err(NOT_RENAMED),
-            }
+            Box::pin(self.provision_recipient(profile)).await.map(Some)
         })
+    }
+
+    /// Returns the address record of a user who is about to get mail, creating the account if needed.
+    pub(crate) async fn provision_recipient(
+        &self,
+        profile: UserProfile,
+    ) -> Result<AddressRecord, StoreError> {
+        let wanted = Address::candidates(profile.address.as_str());
+        let is_tied = profile.key.is_some();
+        let record = Box::pin(self.provision(profile, Evidence::MayBeStale)).await?;
+        if !is_tied || wanted.contains(&record.address) {
+            return Ok(record);
+        }
+        // The account could not follow its user. Unless its leader finds them anyway, their mail would bounce.
+        let router = self.store.router()?;
+        if Box::pin(router.check_account(record.account)).await == Err(RecipientRefusal::Unknown) {
+            self.conflicts.note(&record.address, Conflict::NotRenamed);
+            return Err(SourceOutage::NotRenamed.into());
+        }
+        Ok(record)
+    }
+
+    /// Reports that a user's address is an alias of somebody else's account.
+    fn report_alias(&self, alias: &Address) -> StoreError {
+        self.conflicts.note(alias, Conflict::AdministratorsAlias);
+        SourceOutage::OtherOwner.into()
+    }
+
+    /// Reports that the source has given an account's address to a user with another ID.
+    pub(crate) fn report_other_user(&self, account: &Account) -> StoreError {
+        self.conflicts.note(&account.address, Conflict::OtherUser);
+        SourceOutage::OtherOwner.into()
     }
 }
 
 /// Returns whether an account has this address, in any spelling of its domain.
 pub(crate) fn has_address(account: &Account, address: &Address) -> bool {
     account.address == *address || address.other_spellings().contains(&account.address)
-}
-
-/// Logs that a user's address is an alias of an account, and returns [`SourceOutage::OtherOwner`].
-fn report_alias(account: AccountId, alias: &Address) -> StoreError {
-    tracing::warn!(
-        %account, %alias,
-        "an external user cannot log in, because their address is an alias of another account, which receives their mail; run \
-         `facteur alias remove ALIAS`, and if that account is theirs, rename it to this address"
-    );
-    SourceOutage::OtherOwner.into()
-}
-
-/// Logs that the source has given an account's address to a user with another ID, and returns [`SourceOutage::OtherOwner`].
-pub(crate) fn report_other_owner(account: &Account) -> StoreError {
-    tracing::warn!(
-        account = %account.id, address = %account.address,
-        "the identity source gives this account's address to a user with another ID, so logins and mail fail temporarily; for the \
-         same person run `facteur account passwd ADDRESS --from-source`, and otherwise rename the account"
-    );
-    SourceOutage::OtherOwner.into()
 }

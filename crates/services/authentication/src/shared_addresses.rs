@@ -10,6 +10,7 @@ use mailstore::{Rejection, SourceOutage, StoreError};
 use mailstore_engine::read;
 use sasl::{IdentityQuery, UserProfile};
 
+use crate::conflicts::Conflict;
 use crate::provisioning::{NO_DOMAIN, Provisioner, has_address};
 
 impl Provisioner {
@@ -19,7 +20,19 @@ impl Provisioner {
     /// # Errors
     /// If the source does not return all of its users, or a storage error.
     pub async fn provision_shared(&self, address: &Address) -> Result<Option<AddressRecord>, StoreError> {
-        let members = match self.members(address).await {
+        match self.profile_for(address.clone()).await {
+            Ok(Some(found)) => Box::pin(self.provision_team(address, found)).await,
+            Ok(None) | Err(_) => Ok(None),
+        }
+    }
+
+    /// Like [`provision_shared`](Self::provision_shared), with what the source has found for the address.
+    pub(crate) async fn provision_team(
+        &self,
+        address: &Address,
+        found: UserProfile,
+    ) -> Result<Option<AddressRecord>, StoreError> {
+        let members = match self.members(address, found).await {
             Ok(Some(members)) => members,
             Err(error @ StoreError::SourceUnavailable(SourceOutage::IncompleteAlias)) => return Err(error),
             Ok(None) | Err(_) => return Ok(None),
@@ -30,16 +43,19 @@ impl Provisioner {
 
     /// Gives a team address the targets that its source has now. Fails if there are none.
     pub(crate) async fn follow_members(&self, team: &Account) -> Result<(), StoreError> {
-        let targets: Targets = match self.members(&team.address).await? {
+        let found = self.profile_for(team.address.clone()).await?.ok_or(Rejection::NoSuchAddress)?;
+        let targets: Targets = match self.members(&team.address, found.clone()).await? {
             Some(members) => members,
             None => {
-                let user = self.find_recipient(&team.address, None).await?.ok_or(Rejection::NoSuchAddress)?;
-                if has_address(team, &user.address) {
+                if !Box::pin(self.is_meant_for(&team.address, &found)).await? {
+                    return Err(Rejection::NoSuchAddress.into());
+                }
+                if has_address(team, &found.address) {
                     self.store.router()?.dissolve_source_team(team.id).await?;
                     // The sender's next attempt creates the user's account.
                     return Err(SourceOutage::OtherOwner.into());
                 }
-                parse_target(user.address.as_str()).into_iter().collect()
+                parse_target(found.address.as_str()).into_iter().collect()
             }
         };
         let targets: BoundTargets = targets.into_iter().map(Target::from).collect();
@@ -58,19 +74,18 @@ impl Provisioner {
     }
 
     /// Returns the users who share an address, if there are several.
-    async fn members(&self, address: &Address) -> Result<Option<Targets>, StoreError> {
-        let Some(shared) = self.profile_for(address.clone()).await?.filter(|found| !found.members.is_empty())
-        else {
+    async fn members(&self, address: &Address, shared: UserProfile) -> Result<Option<Targets>, StoreError> {
+        if shared.members.is_empty() {
             return Ok(None);
-        };
+        }
         // A filter that ignores the domain, such as `(uid=%n)`, finds the namesakes of other customers.
         let anywhere = DomainName::parse(NO_DOMAIN).and_then(|name| name.address_for(address));
         if self.profile_for(anywhere.ok_or(Rejection::NoSuchAddress)?).await?.is_some() {
-            tracing::warn!(%address, "the identity source finds several users by the local part alone; they do not share the address");
+            self.conflicts.note(address, Conflict::UnclearUsers);
             return Err(SourceOutage::OtherOwner.into());
         }
         if shared.has_more_members {
-            tracing::warn!(%address, users = shared.members.len(), "an alias has too many users, or the identity source does not return all of them; deferring its mail");
+            self.conflicts.note(address, Conflict::UnclearUsers);
             return Err(SourceOutage::IncompleteAlias.into());
         }
         Ok(Some(shared.members.into_iter().collect()))

@@ -8,9 +8,10 @@ use futures::future::BoxFuture;
 use mailstore::account::Account;
 use mailstore::address::Address;
 use mailstore::login_method::LoginMethod;
-use mailstore::{AccountId, Rejection, SourceOutage, StoreError};
+use mailstore::{AccountId, SourceOutage, StoreError};
 use sasl::IdentityQuery;
 
+use crate::conflicts::Conflict;
 use crate::provisioning::Provisioner;
 
 /// How long after a rename a source's entries for both addresses may be one person's: some tools add the new entry before they delete the
@@ -60,12 +61,7 @@ impl Provisioner {
             tracing::info!(account = %account.id, %address, "the identity source gives a renamed account's former address to another user");
             return Ok(());
         }
-        tracing::warn!(
-            account = %account.id, %address, new_address = %account.address,
-            "logins and mail for a renamed account's former address fail temporarily, so that its owner gets no second account; change \
-             the address in the identity source, or for another person run `facteur account add ADDRESS` and then \
-             `facteur account passwd ADDRESS --from-source`"
-        );
+        self.conflicts.note(address, Conflict::Vacated);
         Err(SourceOutage::OtherOwner.into())
     }
 
@@ -82,23 +78,6 @@ impl Provisioner {
             Ok(self.has_user_now(former, Some(&before)).await?
                 && !self.has_user_now(&account.address, Some(&account)).await?)
         })
-    }
-
-    /// Returns the error for the mail of an account whose address the source does not have. It is temporary after a rename.
-    pub(crate) async fn refuse_unless_renamed(&self, account: &Account) -> StoreError {
-        let has_vacated = async { self.store.router()?.has_vacated(account.id).await };
-        match Box::pin(has_vacated).await {
-            Ok(true) => {
-                tracing::warn!(
-                    account = %account.id, address = %account.address,
-                    "the identity source does not have a renamed account's new address yet, so its mail is deferred; change the address \
-                     in the source, or if the user has left, remove the account"
-                );
-                SourceOutage::OtherOwner.into()
-            }
-            Ok(false) => Rejection::NoSuchAddress.into(),
-            Err(error) => error,
-        }
     }
 
     /// Returns whether an address is a user's own in the source, and not only an alias. `account` supplies its login names.

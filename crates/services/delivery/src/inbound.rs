@@ -130,7 +130,7 @@ impl Inbound {
             self.record_refusal(account, "", &Rejection::NoSuchAddress);
             return Err(Rejection::NoSuchAddress.into());
         }
-        Ok(Acceptance { passes_on })
+        Ok(Acceptance { passes_on, has_lost_address: false })
     }
 
     /// Returns the backend that serves the account during a migration, if there is one.

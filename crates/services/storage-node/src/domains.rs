@@ -111,6 +111,10 @@ impl NodeTenants for Node {
         self.authenticator.provisioner().source_values(account).await
     }
 
+    async fn note_staff_forward(&self, account: AccountId) -> Result<(), StoreError> {
+        self.authenticator.provisioner().note_staff_forward(account).await
+    }
+
     async fn source_keeps_address(&self, account: AccountId, address: &Address) -> Result<bool, StoreError> {
         self.authenticator.provisioner().source_keeps_address(account, address).await
     }

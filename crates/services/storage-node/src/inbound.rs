@@ -17,6 +17,14 @@ use mailstore::{AccountId, GroupId, Rejection, StoreError};
 
 use crate::node::Node;
 
+impl Node {
+    /// Returns the addresses that disagree with the identity source, each with the name of its conflict.
+    #[must_use]
+    pub fn address_conflicts(&self) -> Vec<(Address, &'static str)> {
+        self.authenticator.provisioner().address_conflicts()
+    }
+}
+
 #[async_trait]
 impl NodeDelivery for Node {
     async fn auto_provision(&self, address: &Address) -> Result<Option<AddressRecord>, StoreError> {
@@ -25,17 +33,24 @@ impl NodeDelivery for Node {
 
     async fn check_delivery(&self, account: AccountId, size: u64) -> Result<Acceptance, StoreError> {
         // This comes first, so that a removed account does not bounce the mail of the next user of its address.
-        self.authenticator.provisioner().check_owner(account).await?;
-        self.delivery.inbound.check_delivery(account, size).await
+        let has_lost_address = self.authenticator.provisioner().check_owner(account).await?;
+        Ok(Acceptance { has_lost_address, ..self.delivery.inbound.check_delivery(account, size).await? })
     }
 
     async fn delivery_backend(&self, account: AccountId) -> Result<Option<BackendServer>, StoreError> {
         self.delivery.inbound.delivery_backend(account).await
     }
 
-    async fn shared_alias(&self, alias: &Address) -> Result<Option<AccountId>, StoreError> {
-        let team = self.authenticator.provisioner().provision_shared(alias).await?;
-        Ok(team.map(|record| record.account))
+    async fn confirm_holder(
+        &self,
+        address: &Address,
+        holder: Option<AccountId>,
+    ) -> Result<Option<AccountId>, StoreError> {
+        let provisioner = self.authenticator.provisioner();
+        match holder {
+            Some(holder) => provisioner.confirm_holder(address, holder).await,
+            None => Ok(provisioner.provision_shared(address).await?.map(|team| team.account)),
+        }
     }
 
     async fn sender_logins(&self, account: AccountId) -> Result<Vec<Address>, StoreError> {
@@ -46,7 +61,8 @@ impl NodeDelivery for Node {
                 Err(StoreError::Rejected(Rejection::NoSuchAddress)) => {
                     return Err(Rejection::NoSuchAccount.into());
                 }
-                checked => checked?,
+                Err(error) => return Err(error),
+                Ok(_) => {}
             }
             info = NodeAdmin::account(self, account).await?;
         }

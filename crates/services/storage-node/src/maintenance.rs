@@ -177,6 +177,7 @@ impl Node {
             stop.run_until_cancelled(self.jobs().keep_logging()),
             self.authenticator.maintain_sessions(&stop),
             stop.run_until_cancelled(self.authenticator.watch_masters(&router)),
+            stop.run_until_cancelled(self.authenticator.provisioner().watch_sources(&router)),
             stop.run_until_cancelled(find_targets),
             stop.run_until_cancelled(OptionFuture::from(
                 self.offloader().map(|_| Box::pin(self.store.read_ahead()))

@@ -24,8 +24,8 @@ calls! {
         = delivery::HOME(HomeRequest { account }) for Delivery via bulk;
     fn sender_logins(account: AccountId) -> Vec<Address>
         = delivery::LOGIN_ADDRESS(LoginAddressRequest { account }) for Delivery via bulk;
-    fn shared_alias(alias: &Address) -> Option<AccountId>
-        = delivery::SHARED_ALIAS(SharedAliasRequest { alias }) for Delivery via requests;
+    fn confirm_holder(alias: &Address, holder: Option<AccountId>) -> Option<AccountId>
+        = delivery::SHARED_ALIAS(SharedAliasRequest { alias, holder }) for Delivery via requests;
     fn deliver(account: AccountId, detail: Option<&str>, content: DeliveryContent, envelope: &DeliveryEnvelope)
         -> DeliveryOutcome
         = delivery::DELIVER((account, detail, content, envelope)) for Delivery via bulk_calls;
@@ -48,7 +48,7 @@ wrappers! {
 }
 
 messages! {
-    Acceptance => CheckDeliveryResponse { passes_on => team };
+    Acceptance => CheckDeliveryResponse { passes_on => team, has_lost_address };
 }
 
 impl Wire<proto::LoginAddressResponse> for Vec<Address> {

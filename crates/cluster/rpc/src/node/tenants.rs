@@ -41,6 +41,8 @@ calls! {
         = node_admin::MEMBER_ENTRIES(AccountRequest { account }) for AuditedAdmin via slow;
     fn address_changed_at(address: &Address) -> Option<Timestamp>
         = node_admin::ADDRESS_CHANGED_AT(AddressChangedAtRequest { address }) for AuditedAdmin via requests;
+    fn note_staff_forward(account: AccountId) -> ()
+        = node_admin::NOTE_STAFF_FORWARD(NoteStaffForwardRequest { account }) for AuditedAdmin via slow;
     fn source_keeps_address(account: AccountId, address: &Address) -> bool
         = node_admin::SOURCE_KEEPS_ADDRESS(SourceKeepsAddressRequest { account, address }) for AuditedAdmin via slow;
 }
@@ -52,6 +54,7 @@ messages! {
         domain => encoded_domain;
         supported: true, keeps_borders: true, has_identities: true, has_lists: true,
     };
+    () [()] => NoteStaffForwardResponse {};
     SourceValues => SourceValuesResponse { has_user, address, quota_bytes, could_refill_address };
     DomainIndexEntry => DomainMember { account, storage_bytes, is_team => team, name };
 }

@@ -41,6 +41,8 @@ pub enum RecipientRefusal {
     NoSpace,
     /// 451 4.3.0: storage is temporarily unavailable.
     Temporary,
+    /// 451 4.3.0: the identity source is unreachable, or does not show whose the address is.
+    Undecided,
 }
 
 /// The envelope of a delivery, for the message's trace header and for Sieve.
@@ -190,8 +192,10 @@ pub trait BackendDelivery: Send + Sync {
 }
 
 /// What an account that accepts a message will do with it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Acceptance {
+    /// Whether an identity source gives the account's main address to somebody else, whose mail it must not get.
+    pub has_lost_address: bool,
     /// Whether the account passes the message on, as a team address or by a forward.
     pub passes_on: bool,
 }

@@ -121,9 +121,13 @@ port! {
         /// If the source does not respond, or the account cannot be created now.
         async fn auto_provision(&self, address: &Address) -> Result<Option<AddressRecord>, StoreError>;
 
-        /// Turns an alias that several users of an identity source share into a team address, and returns the account that has the
-        /// address then. Returns `None` for any other alias, and while the source is unreachable.
-        async fn shared_alias(&self, alias: &Address) -> Result<Option<AccountId>, StoreError>;
+        /// Compares an address of `holder` with the identity source, and returns the account that gets its mail instead, if any: that
+        /// of the user whom the source gives it to, or a team address of the users who share it. Must be called on the holder's leader.
+        /// Version 0.6.0 names no holder, and asks only about shared aliases.
+        ///
+        /// # Errors
+        /// [`Rejection::NoSuchAddress`](crate::Rejection::NoSuchAddress) if the holder has given the address up.
+        async fn confirm_holder(&self, address: &Address, holder: Option<AccountId>) -> Result<Option<AccountId>, StoreError>;
 
         /// Checks whether the account currently accepts a message of this size.
         ///

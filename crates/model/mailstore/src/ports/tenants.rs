@@ -247,6 +247,9 @@ port! {
         /// Returns when an address record was last written, or `None` if the address is free.
         async fn address_changed_at(&self, address: &Address) -> Result<Option<Timestamp>, StoreError>;
 
+        /// Records that staff have set an account's forward, so that it takes mail even if its owner has left the identity source.
+        async fn note_staff_forward(&self, account: AccountId) -> Result<(), StoreError>;
+
         /// Returns whether an identity source may still give a renamed account's former address to its owner.
         async fn source_keeps_address(&self, account: AccountId, address: &Address) -> Result<bool, StoreError>;
     }

@@ -51,7 +51,11 @@ async fn look_up(shared: &Shared, address: &EnvelopeAddress, announced_bytes: Op
     let found = shared.delivery.resolve(address, announced_bytes.unwrap_or(0));
     let found = timeout(shared.options.timeouts.storage_max, found).instrument(call.clone());
     let outcome = found.await.unwrap_or(Err(RecipientRefusal::Temporary));
-    end_call(&call, matches!(outcome, Err(RecipientRefusal::Temporary)).then_some("unavailable"));
+    end_call(
+        &call,
+        matches!(outcome, Err(RecipientRefusal::Temporary | RecipientRefusal::Undecided))
+            .then_some("unavailable"),
+    );
     outcome
 }
 

@@ -49,6 +49,9 @@ enum Form {
     Policy,
 }
 
+/// The text for [`RecipientStatus::Undecided`].
+const UNDECIDED: &str = "The user directory cannot confirm this address now (no storage fault)";
+
 /// The status of a recipient.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum RecipientStatus {
@@ -60,6 +63,8 @@ pub(crate) enum RecipientStatus {
     Unknown,
     /// Storage is temporarily unavailable.
     Unavailable,
+    /// The identity source is unreachable, or does not show whose the address is.
+    Undecided,
     /// Storage timed out.
     TimedOut,
 }
@@ -102,6 +107,7 @@ impl LookupRequest {
                     format!("200 {}\n", utf8_percent_encode(&address, ENCODED))
                 }
                 RecipientStatus::Unknown => "500 There is no such recipient\n".to_owned(),
+                RecipientStatus::Undecided => format!("400 {UNDECIDED}\n"),
                 RecipientStatus::Unavailable | RecipientStatus::TimedOut => {
                     "400 Mail storage is not available\n".to_owned()
                 }
@@ -113,6 +119,7 @@ impl LookupRequest {
                 RecipientStatus::Exists
                 | RecipientStatus::Unknown
                 | RecipientStatus::Unavailable
+                | RecipientStatus::Undecided
                 | RecipientStatus::TimedOut => "action=dunno\n\n".to_owned(),
             },
         }
@@ -126,6 +133,7 @@ impl RecipientStatus {
             Self::Exists | Self::OverQuota => format!("OK {value}"),
             Self::Unknown => "NOTFOUND ".to_owned(),
             Self::Unavailable => "TEMP Mail storage is not available".to_owned(),
+            Self::Undecided => format!("TEMP {UNDECIDED}"),
             Self::TimedOut => "TIMEOUT Mail storage does not answer".to_owned(),
         })
     }
@@ -136,7 +144,7 @@ impl RecipientStatus {
             Self::Exists => "found",
             Self::OverQuota => "over-quota",
             Self::Unknown => "unknown",
-            Self::Unavailable | Self::TimedOut => "unavailable",
+            Self::Unavailable | Self::Undecided | Self::TimedOut => "unavailable",
         }
     }
 }

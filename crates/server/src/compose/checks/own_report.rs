@@ -122,6 +122,7 @@ impl OwnReport {
             saved_groups: backups.saved_groups,
             unsaved_groups: backups.unsaved_groups,
             leftover_domains: self.node.as_ref().map(Node::leftover_domains).unwrap_or_default(),
+            address_conflicts: self.node.as_ref().map(address_conflicts).unwrap_or_default(),
             orphaned_targets: self.node.as_ref().map(Node::orphaned_targets).unwrap_or_default(),
             teams_with_mail: self.node.as_ref().map(Node::teams_with_mail).unwrap_or_default(),
             blocked_senders: self.node.as_ref().map(Node::blocked_senders).unwrap_or_default(),
@@ -238,6 +239,13 @@ fn service_report(check: Check, outcome: Option<Probed>) -> Option<ServiceReport
     };
     let check = check.as_str().to_owned();
     Some(ServiceReport { check, problem })
+}
+
+fn address_conflicts(node: &Node) -> Vec<rpc::AddressConflict> {
+    node.address_conflicts()
+        .into_iter()
+        .map(|(address, kind)| rpc::AddressConflict { address: address.to_string(), kind: kind.to_owned() })
+        .collect()
 }
 
 fn failing_jobs(node: &Node) -> Vec<FailingJob> {

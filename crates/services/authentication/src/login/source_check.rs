@@ -8,7 +8,7 @@ use mailstore::{SourceOutage, StoreError};
 use sasl::{IdentityQuery, UserProfile};
 
 use super::admission::refusal;
-use crate::provisioning::{Provisioner, report_other_owner};
+use crate::provisioning::Provisioner;
 
 /// Builds the identity source query for a user who logs in.
 pub(super) fn identity_query(request: &LoginRequest, name: &Address) -> IdentityQuery {
@@ -64,7 +64,7 @@ pub(super) async fn check_account(
         return Ok(Ok(()));
     };
     if profile.conflicts_with(account) {
-        return Err(report_other_owner(account));
+        return Err(provisioner.report_other_user(account));
     }
     provisioner.sync(account, &profile).await?;
     Ok(check_profile(request, &profile, false))

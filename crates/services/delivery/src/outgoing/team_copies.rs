@@ -242,7 +242,7 @@ fn refused(refusal: RecipientRefusal) -> RecipientResult {
     match refusal {
         RecipientRefusal::Unknown => RecipientResult::Refused(Refusal::local("5.1.1")),
         RecipientRefusal::OverQuota => RecipientResult::Deferred(Refusal::local("4.2.2")),
-        RecipientRefusal::NoSpace | RecipientRefusal::Temporary => deferred(),
+        RecipientRefusal::NoSpace | RecipientRefusal::Temporary | RecipientRefusal::Undecided => deferred(),
     }
 }
 
