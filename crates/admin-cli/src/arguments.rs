@@ -22,7 +22,7 @@ use crate::commands::layout::LayoutCommand;
 use crate::commands::mail::MailCommand;
 use crate::commands::mailbox::MailboxCommand;
 use crate::commands::member::MemberCommand;
-use crate::commands::node::NodeCommand;
+use crate::commands::node::{InviteArguments, NodeCommand};
 use crate::commands::offload::{self, OffloadCommand};
 use crate::commands::queue::QueueCommand;
 use crate::commands::quota::QuotaCommand;
@@ -103,7 +103,7 @@ pub enum AdminCommand {
     /// Bootstrap the cluster, show its status and finalize upgrades
     #[command(after_help = examples::CLUSTER)]
     Cluster(CommandGroup<ClusterCommand>),
-    /// Add, drain, decommission and replace storage nodes
+    /// Invite machines, and drain, decommission and replace storage nodes
     #[command(after_help = examples::NODE)]
     Node(CommandGroup<NodeCommand>),
     /// Inspect Raft groups and move their replicas, leaders and slots
@@ -137,6 +137,15 @@ pub struct CommonArguments {
 }
 
 impl AdminCommand {
+    /// Returns the arguments of `node invite`. The binary runs that command itself, because it may change the settings file.
+    #[must_use]
+    pub fn invitation(&self) -> Option<&InviteArguments> {
+        match self {
+            Self::Node(CommandGroup { command: NodeCommand::Invite(arguments), .. }) => Some(arguments),
+            _ => None,
+        }
+    }
+
     /// Returns the options common to all commands.
     #[must_use]
     pub fn common(&self) -> &CommonArguments {

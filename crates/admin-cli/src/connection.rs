@@ -72,7 +72,12 @@ impl ConnectionArguments {
         Ok(Clients { administration: AdminClient::new(&dialer), cluster: RemoteCluster::new(&dialer) })
     }
 
-    fn dialer(&self, socket: &Path) -> Result<Dialer, CliError> {
+    /// Returns the dialer for the endpoint that [`Self::connect`] uses.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the certificate files are unusable.
+    pub fn dialer(&self, socket: &Path) -> Result<Dialer, CliError> {
         let Some(server) = &self.server else {
             let path = self.socket.as_deref().unwrap_or(socket);
             return Ok(Dialer::unix(path.to_owned()));

@@ -60,6 +60,7 @@ pub use arguments::{AdminCommand, CommonArguments};
 pub use audit::escape_controls;
 pub use cluster_error::ClusterError;
 pub use cluster_service::{ClusterService, Services};
+pub use commands::node::{InviteArguments, MachineRole};
 pub use commands::sieve::ScriptCommand;
 pub use completions::{CompletionsArguments, write_completions};
 pub use connection::{Clients, ConnectionArguments};

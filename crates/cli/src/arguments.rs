@@ -51,6 +51,12 @@ pub enum Command {
     /// Try a server with sample mail and customers, on loopback addresses only; the same as `serve --demo`
     #[command(after_help = examples::DEMO)]
     Demo(DemoArguments),
+    /// Join a cluster with an invitation from `facteur node invite`, which is read from the terminal or standard input
+    ///
+    /// Writes this machine's settings and keys, checks them, and restarts the package's service. It replaces a data directory only if
+    /// that has no accounts and no domains. Without --config, it changes /etc/facteur/facteur.toml. Options given with --set are
+    /// written there too.
+    Join,
     /// Validate, show and document settings
     #[command(subcommand, after_help = examples::CONFIG)]
     Config(ConfigCommand),
@@ -201,7 +207,7 @@ pub enum PkiCommand {
         #[arg(value_enum)]
         subject: RotationTarget,
         /// `prepare` creates the new one, `activate` starts issuing or signing with it, `retire` removes the old one.
-        /// After each step, copy the file that the command names to every process
+        /// Each step says what to do next
         #[arg(value_enum)]
         step: RotationStep,
         /// CA directory [default: `tls.ca_dir`]
@@ -445,9 +451,9 @@ fn protocol(text: &str) -> Result<&'static str, String> {
 
 fn certificate_subject(text: &str) -> Result<CertificateSubject, String> {
     match text.parse::<tls::Role>() {
-        Ok(role) => Ok(CertificateSubject::Process(role)),
+        Ok(role) if role != tls::Role::Invited => Ok(CertificateSubject::Process(role)),
         Err(_) if text == "server" => Ok(CertificateSubject::MailServer),
-        Err(_) => Err("expected storage, proxy, lmtp, admin or server".to_owned()),
+        Ok(_) | Err(_) => Err("expected storage, proxy, lmtp, admin or server".to_owned()),
     }
 }
 

@@ -6,6 +6,7 @@ mod completions;
 mod config;
 mod encryption;
 mod identity;
+mod joining;
 mod migrate;
 mod pki;
 mod recover;
@@ -30,7 +31,11 @@ use crate::arguments::{Arguments, Command, SettingsArguments, SieveCommand};
 pub fn run(arguments: Arguments, build: Build) -> Result<ExitCode, Failure> {
     let Arguments { settings, command } = arguments;
     match command {
-        Command::Admin(command) => return admin::run(&settings, &command),
+        Command::Admin(command) => match command.invitation() {
+            Some(invite) => joining::invite(&settings, command.common(), invite)?,
+            None => return admin::run(&settings, &command),
+        },
+        Command::Join => joining::join(&settings, &build)?,
         Command::Import(import) => return migrate::import(&settings, &import),
         Command::Export(export) => return migrate::export(&settings, &export),
         Command::Serve(serve) => serve::run(&settings, &serve, &build)?,

@@ -93,6 +93,8 @@ Examples:
 
 pub(crate) const NODE: &str = "\
 Examples:
+  facteur node invite host-2 --zone rack-2
+  facteur node invite mail-1 --role mail
   facteur node add --wait node-4
   facteur node drain node-2
   facteur node uncordon node-2

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use cluster_state::{Counting, Refusal};
 use mailstore::GroupId;
 use mailstore::ids::NodeId;
 use mailstore::plural::counted;
-use topology::{Command, Group, NodeState, Rejection, Topology};
+use topology::{Command, EnrolmentStep, Group, NodeState, Rejection, Topology};
 
 use super::layout::{WaitArguments, check_moves};
 use super::quorum::{self, Disruption, ForceArguments};
@@ -22,8 +22,12 @@ use crate::snapshot::{ClusterSnapshot, known, named};
 /// Interval between progress polls.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Whoever has a removed node's disk could issue certificates.
+const WIPE_ADVICE: &str = "Its disk may hold the CA's key: wipe it, or rotate the CA.";
+
 const JOIN_INSTRUCTIONS: &str = "\
-A storage node joins the cluster when it starts with an empty data directory and the address of a member.
+To add a storage node, run `facteur node invite HOST` here, and `facteur join` on the new machine.
+If no storage node has the cluster's ca.key, start the new node with an empty data directory as follows.
 
 1. Change to the directory that has the cluster's ca.key, and issue the node's certificate:
      facteur pki issue storage node-NUMBER --directory .
@@ -53,6 +57,16 @@ A storage node joins the cluster when it starts with an empty data directory and
 /// Subcommands of `node`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum NodeCommand {
+    /// Print an invitation, with which one machine can run `facteur join` within an hour
+    Invite(InviteArguments),
+    /// Stop renewing the certificates of a mail host or a storage node, and withdraw its invitation
+    Refuse {
+        #[command(flatten)]
+        node: NodeArgument,
+        /// Renew them again
+        #[arg(long)]
+        undo: bool,
+    },
     /// Print the steps for adding a storage node, or wait for one to join
     Add {
         /// Wait until the node with this name has joined
@@ -83,6 +97,44 @@ pub enum NodeCommand {
         #[command(flatten)]
         force: ForceArguments,
     },
+}
+
+/// Arguments of `node invite`.
+#[derive(Clone, Debug, Args)]
+pub struct InviteArguments {
+    /// Name of a mail host, or the address at which the others reach a storage node; its port defaults to 7700
+    #[arg(value_name = "HOST[:PORT]")]
+    pub host: String,
+    /// What the machine is to run
+    #[arg(long, value_enum, default_value_t = MachineRole::Storage)]
+    pub role: MachineRole,
+    /// Failure domain of the storage node, such as its rack
+    #[arg(long, value_name = "ZONE")]
+    pub zone: Option<String>,
+    /// Data centre of the storage node, if that is not the primary site
+    #[arg(long, value_name = "SITE")]
+    pub site: Option<String>,
+    /// Number of the storage node, to reuse one that `node replace` has freed [default: an unused one]
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    pub node_id: Option<u64>,
+    /// On a standalone server: the address at which the others will reach it [default: its host name, port 7700]
+    #[arg(long, value_name = "HOST[:PORT]")]
+    pub own_address: Option<String>,
+    /// On a standalone server: its own failure domain
+    #[arg(long, value_name = "ZONE")]
+    pub own_zone: Option<String>,
+    /// Whether a standalone server asks before it opens the cluster's port.
+    #[command(flatten)]
+    pub consent: ConsentArguments,
+}
+
+/// What an invited machine runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum MachineRole {
+    /// A storage node
+    Storage,
+    /// A proxy and an LMTP server
+    Mail,
 }
 
 /// Arguments of `node decommission`.
@@ -124,6 +176,13 @@ pub(crate) async fn run(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     match command {
+        NodeCommand::Invite(_) => {
+            Err(CliError::InvalidState("only the `facteur` binary can run `node invite`"))
+        }
+        NodeCommand::Refuse { node, undo } => {
+            let sentence = refuse(&node.name, *undo, service).await?;
+            confirm(format, console, &sentence)
+        }
         NodeCommand::Add { wait: None } => print_join_instructions(service, console).await,
         NodeCommand::Add { wait: Some(name) } => await_node(name, format, service, console).await,
         NodeCommand::Cordon(node) => {
@@ -157,30 +216,40 @@ async fn print_join_instructions(
     let seeds: Vec<String> = seeds.map(|node| format!("{:?}", node.address)).collect();
     if seeds.is_empty() {
         return Err(CliError::InvalidState(
-            "no active node advertises an address; set `listen.rpc` and `cluster.advertise`, list that address in \
-             `cluster.seeds` too, and restart the server",
+            "no active node advertises an address; `facteur node invite HOST` turns this server into a cluster",
         ));
     }
     write!(
         console.output,
         "{}",
         JOIN_INSTRUCTIONS
-            .replace("NUMBER", &unused_number(&topology).to_string())
+            .replace("NUMBER", &topology.unused_node_number().to_string())
             .replace("PRIMARY", &topology.sites.primary)
             .replace("SEEDS", &seeds.join(", "))
     )?;
     Ok(())
 }
 
-/// Returns a `cluster.node_id` above those of all members and blocked nodes.
-fn unused_number(topology: &Topology) -> u64 {
-    let numbers = topology
-        .nodes
-        .values()
-        .map(|node| &node.name)
-        .chain(&topology.blocked_nodes)
-        .filter_map(|name| name.strip_prefix("node-")?.parse::<u64>().ok());
-    numbers.max().unwrap_or(0).saturating_add(1)
+/// Refuses a name further certificates, or undoes that. Returns the message to print.
+async fn refuse(name: &str, undo: bool, service: &dyn ClusterService) -> Result<String, CliError> {
+    let topology = known(service).await?;
+    let enrolment = &topology.enrolment;
+    if undo {
+        if !enrolment.refused.contains(name) {
+            return Err(CliError::InvalidState("this name is not refused"));
+        }
+        service.submit(Command::Enrol(EnrolmentStep::Allow(name.to_owned()))).await??;
+        return Ok(format!("{name} gets certificates again."));
+    }
+    service.submit(Command::Enrol(EnrolmentStep::Refuse(name.to_owned()))).await??;
+    let is_known = enrolment.mail_hosts.contains(name)
+        || enrolment.invitations.contains_key(name)
+        || enrolment.refused.contains(name)
+        || topology.node_named(name).is_some();
+    let doubt = if is_known { "" } else { " No machine has joined under this name, so check its spelling." };
+    Ok(format!(
+        "{name} gets no more certificates. Those that it has work until they expire, or until you rotate the CA.{doubt}"
+    ))
 }
 
 async fn await_node(
@@ -342,8 +411,7 @@ async fn decommission(
     } else {
         format!("A node with this name cannot join until you run `facteur node uncordon {name}`.")
     };
-    let sentence =
-        format!("{name} is no longer part of the cluster; it can be stopped and its disk wiped. {next}");
+    let sentence = format!("{name} is no longer part of the cluster; stop it. {WIPE_ADVICE} {next}");
     confirm(format, console, &sentence)
 }
 
@@ -463,7 +531,7 @@ fn lost_node_message(topology: &Topology, id: NodeId, name: &str, count: usize) 
     };
     format!(
         "{name} is marked as lost, with {}. {next}, and the lost node is then removed \
-         (layout watch, cluster members).",
+         (layout watch, cluster members). {WIPE_ADVICE}",
         counted(count, "replica")
     )
 }

@@ -20,7 +20,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     ),
     ("Help a user", &["mailbox", "acl", "undelete", "mail", "session", "queue"]),
     ("Back up and move mail", &["backup", "restore", "import", "export", "offload"]),
-    ("Run a cluster", &["cluster", "node", "group", "layout", "site"]),
+    ("Run a cluster", &["join", "cluster", "node", "group", "layout", "site"]),
     ("Rescue a stopped node", &["repair", "recover", "salvage"]),
 ];
 

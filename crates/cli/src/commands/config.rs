@@ -42,7 +42,11 @@ pub fn run(arguments: &SettingsArguments, command: &ConfigCommand) -> Result<(),
 
 /// Validates the components' options, and the files with the service user's permissions. Returns the certificate expiry
 /// dates and, with `connect`, the external services that work.
-fn check(arguments: &SettingsArguments, settings: &Settings, connect: bool) -> Result<Vec<String>, Failure> {
+pub(super) fn check(
+    arguments: &SettingsArguments,
+    settings: &Settings,
+    connect: bool,
+) -> Result<Vec<String>, Failure> {
     let named = &settings.server.data_dir;
     let data = std::path::absolute(named).or_exit(Exit::Config, named.display())?;
     let settings_file = arguments.config.as_deref();

@@ -2,6 +2,7 @@
 
 mod renew;
 mod replace;
+mod rotate_cluster;
 mod secret;
 
 use std::path::{Path, PathBuf};
@@ -27,6 +28,11 @@ pub fn run(arguments: &SettingsArguments, command: PkiCommand) -> Result<(), Fai
         }
         PkiCommand::Renew { directory } => renew::run(&ca_directory(arguments, directory)?),
         PkiCommand::Replace { subject, step, directory } => {
+            if directory.is_none()
+                && let Some(instructions) = rotate_cluster::run(arguments, subject, step)?
+            {
+                return output::print(&instructions);
+            }
             let instructions = replace::run(&ca_directory(arguments, directory)?, subject, step)?;
             output::print(&instructions)
         }

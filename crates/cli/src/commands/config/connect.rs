@@ -15,6 +15,11 @@ use settings::Settings;
 ///
 /// Returns every service that does not work, with the cause.
 pub fn probe_all(settings: &Settings) -> Probed {
+    probe_for(settings, last_topology(settings)?)
+}
+
+/// Like [`probe_all`], for a node of the cluster with this topology.
+pub fn probe_for(settings: &Settings, known: TopologyCache) -> Probed {
     // Its blocking threads inherit this thread's credentials.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.or_exit(Exit::TemporaryFailure, "failed to start the runtime")?;
@@ -24,7 +29,7 @@ pub fn probe_all(settings: &Settings) -> Probed {
         if clients.sources.is_none() {
             clients.sources = user_sources::sources(settings)?;
         }
-        let probes = Probes::new(settings, clients, last_topology(settings)?)?;
+        let probes = Probes::new(settings, clients, known)?;
         let outcomes = join_all(probes.all().map(|(_, probe)| probe)).await;
         outcomes.into_iter().reduce(combined).unwrap_or(Ok(Vec::new()))
     });

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use data_dir::at_rest;
 use host::exit::Failure;
 use host::file_diagnostics;
+use pki::CaFiles;
 use pki::cluster_keys::ClusterKeys;
 use pki::diagnostics::{self, CertificateSetting};
 use rustix::fs::{Access, access};
@@ -75,6 +76,7 @@ impl FileCheck<'_> {
         let Some(directory) = self.in_data_dir(&self.settings.tls.ca_dir) else {
             return;
         };
+        let files = self.ca_files(&directory);
         let key = "tls.ca_dir";
         let has = |name: &str| directory.join(name).exists();
         if has("ca.key") {
@@ -82,29 +84,29 @@ impl FileCheck<'_> {
         } else if has("ca.pem") {
             let before = found.len();
             for name in self.names() {
-                self.pair(&named(&directory, &name), CertificateSetting::AuthorityDirectory, found);
+                self.pair(&files.certificate(&name), CertificateSetting::AuthorityDirectory, found);
             }
             if found.len() == before {
-                self.cluster_certificates(&directory, found);
+                self.cluster_certificates(&files, found);
             }
             self.secret(&directory, found);
         } else if self.roles().is_ok_and(|roles| !roles.is_empty()) {
             let problem = "no cluster CA found";
-            let hint = "create one with `facteur pki init`, then a certificate for each process with `facteur \
-                 pki issue`";
+            let hint = "run `facteur node invite` on a storage node and `facteur join` here; or create a CA with `facteur pki init`, \
+                 then a certificate for each process with `facteur pki issue`";
             found.push(file_diagnostics::line(key, &directory, problem, hint));
         }
     }
 
     /// Checks that peers would accept the process's cluster certificates.
-    fn cluster_certificates(&self, directory: &Path, found: &mut Vec<String>) {
+    fn cluster_certificates(&self, ca_files: &CaFiles, found: &mut Vec<String>) {
         for name in self.roles().unwrap_or_default() {
             let Ok(identity) = format!("facteur://{}", name.replacen('-', "/", 1)).parse::<PeerIdentity>()
             else {
                 continue;
             };
-            let CertificateFiles { chain, key } = named(directory, &name);
-            let authorities = directory.join("ca.pem");
+            let CertificateFiles { chain, key } = ca_files.certificate(&name);
+            let authorities = ca_files.authorities();
             let files = ClusterFiles { authorities, chain, key };
             if let Err(failure) = pki::load_cluster_certificate(files, &identity, Clock::system()) {
                 found.push(failure.lines().join("; "));
@@ -193,13 +195,20 @@ impl FileCheck<'_> {
     pub fn expiries(&self) -> Vec<String> {
         let kept = self.in_data_dir(&self.settings.tls.ca_dir);
         let kept = kept.iter().flat_map(|directory| {
-            self.names().into_iter().chain(["ca".to_owned()]).map(|name| named(directory, &name))
+            let files = self.ca_files(directory);
+            let authority = named(files.authority_directory(), "ca");
+            self.names().into_iter().map(move |name| files.certificate(&name)).chain([authority])
         });
         let now = host::now();
         let files = self.given().into_iter().chain(kept);
         let expiries =
             files.filter_map(|files| Some(diagnostics::expiry(&files.chain, &files.lifetime()?, now)));
         expiries.collect()
+    }
+
+    /// Returns the files of the CA directory, which may have been renewed in the data directory.
+    fn ca_files(&self, directory: &Path) -> CaFiles {
+        CaFiles::new(directory, self.data.as_deref().unwrap_or(&self.settings.server.data_dir))
     }
 
     /// Returns the externally issued certificate, if one is configured.

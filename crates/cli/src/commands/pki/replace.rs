@@ -79,7 +79,7 @@ fn secret(directory: &Path, step: RotationStep) -> Result<String, Failure> {
 }
 
 /// Returns the option that selects `directory`, quoted for a shell.
-fn directory_option(directory: &Path) -> String {
+pub(super) fn directory_option(directory: &Path) -> String {
     format!("--directory {}", host::shell::quoted(&directory.to_string_lossy()))
 }
 

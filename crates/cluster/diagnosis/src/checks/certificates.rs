@@ -37,7 +37,8 @@ pub(super) fn rejected(cluster: &Diagnosis) -> Vec<Problem> {
     {
         return Vec::new();
     }
-    let advice = "If the process at that address is not part of this cluster, stop it. Otherwise give it a certificate from \
+    let advice = "If the process at that address is not part of this cluster, stop it. A mail host that was off until its \
+        certificate expired needs `facteur node invite NAME --role mail` and `facteur join` again, or a certificate issued by hand from \
         this cluster's CA. While you replace the CA, every `ca.pem`, or the chart's `tls.trustBundle`, needs both. Then check again.";
     let problems = cluster.running().filter_map(|process| {
         let peer = process.rejected_certificate.as_ref()?;
@@ -79,7 +80,8 @@ pub(super) fn reissue_rejected(node: &Process, reason: &str) -> Fix {
     let name = word(&node.name);
     at_ca(
         &format!(
-            "Issue the certificate, and copy the two files that the command names to `tls.ca_dir` of {name}. {then}"
+            "Renewal is automatic while a storage node has that key, unless `node refuse` has stopped it. To renew by hand, issue the \
+                 certificate, and copy the two files that the command names to `tls.ca_dir` of {name}. {then}"
         ),
         format!("facteur pki issue storage {name} --renew --directory ."),
     )
