@@ -10,18 +10,19 @@ from .podman import Podman, eventually
 SETTINGS = "etc/facteur/facteur.toml"
 MAIL = "var/lib/facteur"
 
-ENTER = ["podman", "exec", "--interactive", "--env=DEBIAN_FRONTEND=noninteractive", "machine"]
+ENTER = ["podman", "exec", "--interactive", "--env=DEBIAN_FRONTEND=noninteractive"]
 
 
 class Machine:
     """A running Debian system."""
 
-    def __init__(self, podman: Podman, root: Path) -> None:
+    def __init__(self, podman: Podman, root: Path, name: str = "machine") -> None:
         self.podman, self.root = podman, root
+        self.enter = [*ENTER, name]
 
     def run(self, *command: str, text: str = "", check: bool = True) -> str:
         """Runs a command as root, with `text` on standard input."""
-        return self.podman.run(*ENTER, *command, text=text, check=check).stdout.strip()
+        return self.podman.run(*self.enter, *command, text=text, check=check).stdout.strip()
 
     def install(self, package: Path) -> None:
         """Installs or upgrades."""
@@ -30,7 +31,7 @@ class Machine:
 
     def begin(self) -> None:
         """Adds the account, with one message."""
-        mail.add_account(self.podman, *ENTER, "facteur", f"--config=/{SETTINGS}")
+        mail.add_account(self.podman, *self.enter, "facteur", f"--config=/{SETTINGS}")
         with mail.session(self.podman, 993) as client:
             mail.append(client)
 

@@ -15,6 +15,7 @@ mod domains;
 mod encryption;
 mod exports;
 mod imports;
+mod joining;
 mod leaders;
 mod manual_bootstrap;
 mod offload;

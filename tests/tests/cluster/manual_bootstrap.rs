@@ -1,4 +1,4 @@
-//! Bootstraps a cluster manually as `docs/install/cluster.md` describes: with its commands and settings, and with only the
+//! Bootstraps a cluster manually as `docs/reference/cluster-by-hand.md` describes: with its commands and settings, and with only the
 //! files that it lists for each process.
 
 mod printed_steps;
@@ -40,8 +40,8 @@ struct Deployment {
 impl Deployment {
     /// Creates the certificates with the page's commands, and installs each process's files and settings.
     fn new() -> Self {
-        let page =
-            std::fs::read_to_string(binary::repository().join("docs/install/cluster.md")).expect("the page");
+        let page = std::fs::read_to_string(binary::repository().join("docs/reference/cluster-by-hand.md"))
+            .expect("the page");
         let (_, section) = page.split_once("\n## Bootstrapping\n").expect("its section");
         let deployment = Self {
             page: section.split("\n## ").next().unwrap_or_default().to_owned(),
