@@ -1,8 +1,10 @@
 //! External identity sources: Debian's slapd, PostgreSQL, PgBouncer and MariaDB.
 
+mod conflicts;
 mod databases;
 mod directories;
 mod login_names;
+mod months;
 mod restrictions;
 mod shared_aliases;
 

@@ -2,7 +2,8 @@
 //!
 //! [`MemoryStore`] runs the real `mailstore_engine::apply` on in-memory rows, without log, disk or network. [`transcript`]
 //! replays `tests/transcripts/*.imap` against any server that accepts connections; [`dialogue`] does the same for
-//! simpler line protocols. [`model`] is the reference model of an account. [`RecordedMetrics`] captures metrics. [`FixedEnvironment`],
+//! simpler line protocols. [`model`] is the reference model of an account, and [`source_month`] of an identity source.
+//! [`RecordedMetrics`] captures metrics. [`FixedEnvironment`],
 //! [`TlsPair`] and [`FakeRecipients`] are fakes for a role's dependencies. Production code never depends on this crate.
 #![deny(missing_docs)]
 
@@ -15,6 +16,7 @@ mod overrides;
 mod recipients;
 mod recorded_metrics;
 mod resume;
+pub mod source_month;
 mod tls_pair;
 pub mod transcript;
 

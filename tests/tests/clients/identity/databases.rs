@@ -196,7 +196,7 @@ fn user_gets_no_second_account_between_a_rename_and_the_change_in_the_database()
     assert_reply(ANN, "451");
     assert_eq!(login(server, ANN, SECRET), "UNAVAILABLE");
     wait::until("the warning with the remedy", || {
-        let parts = ["former address", "facteur account add ADDRESS", "account="];
+        let parts = ["facteur doctor", "vacated", ANN];
         server.has_logged(&parts).then_some(())
     });
 
@@ -308,4 +308,31 @@ fn shared_alias_reaches_all_its_users_and_follows_the_database() {
             rows.join(", ")
         ));
     });
+}
+
+#[test]
+fn mail_follows_a_database_through_random_months() {
+    let mut database = MariaDb::start();
+    for (seed, id_column) in [(1, ", id AS stable_id"), (2, "")] {
+        let query = format!(
+            "\"SELECT username AS user, password, aliases{id_column} FROM mailbox WHERE username = '%u' OR FIND_IN_SET('%u', aliases)\""
+        );
+        database.server.stop();
+        database.server.reconfigure(|options| options.set("sql", "query", &query));
+        database.server.restart();
+        months::play(&database.server, seed, !id_column.is_empty(), |people| {
+            let Some(people) = people else { return database.reset("DO 0") };
+            let row = |person: &testkit::source_month::Person| {
+                let aliases = Vec::from_iter(person.aliases.iter().map(String::as_str)).join(",");
+                format!(
+                    "('{}', '{{PLAIN}}{PASSWORD}', '{aliases}', '{seed}-{}')",
+                    person.address, person.number
+                )
+            };
+            database.reset(&format!(
+                "CREATE TABLE mailbox (username text, password text, aliases text, id text); INSERT INTO mailbox VALUES {}",
+                Vec::from_iter(people.iter().map(row)).join(", ")
+            ));
+        });
+    }
 }

@@ -1,7 +1,6 @@
 //! slapd as sites run it: with locks, changing addresses, a second server and a self-signed certificate.
 
 use std::net::TcpListener;
-use std::time::Duration;
 
 use super::*;
 
@@ -105,7 +104,7 @@ fn account_is_tied_to_the_entry() {
 #[test]
 fn new_login_name_defers_mail_if_the_filter_finds_no_address() {
     let directory = Directory::start();
-    let mut server = Server::start_with(directory.options().set("ldap", "filter", "\"(uid=%n)\""));
+    let server = Server::start_with(directory.options().set("ldap", "filter", "\"(uid=%n)\""));
     let rename = |from: &str, to: &str| {
         directory.change_entry(from, &format!("modrdn\nnewrdn: uid={to}\ndeleteoldrdn: 1"));
     };
@@ -119,7 +118,7 @@ fn new_login_name_defers_mail_if_the_filter_finds_no_address() {
     rename("jdoe", "jroe");
     assert_reply(&server, "451");
     wait::until("the warning with the remedy", || {
-        let parts = ["deferred", "--from-source --login-name NAME", "account="];
+        let parts = ["facteur doctor", "owner_missing", JOHN];
         server.has_logged(&parts).then_some(())
     });
     server.admin_ok(&["account", "passwd", JOHN, "--from-source", "--login-name", "jroe"]);
@@ -131,10 +130,6 @@ fn new_login_name_defers_mail_if_the_filter_finds_no_address() {
     assert_reply(&server, "250");
 
     directory.change_entry("jpoe", "delete");
-    assert_reply(&server, "451");
-    server.stop();
-    server.set_clock_ahead(Duration::from_hours(8 * 24));
-    server.restart();
     assert_reply(&server, "550");
 }
 
@@ -205,4 +200,63 @@ fn shared_alias_reaches_all_its_users_and_follows_the_directory() {
             directory.change_entry(user, &format!("modify\nreplace: description{value}"));
         }
     });
+}
+
+#[test]
+fn entry_is_found_by_its_id_and_confirmed_by_the_filter() {
+    const RENAMED: &str = "john.roe@example.org";
+    let directory = Directory::start();
+    let server =
+        Server::start_with(directory.options().set("ldap", "filter", "\"(&(mail=%u)(!(title=left)))\""));
+    server.admin_ok(&["team", "add", "info@example.org", JOHN]);
+    server.admin_ok(&["alias", "add", JOHN, "jd@example.org"]);
+    directory.set("mail", &[RENAMED]);
+    for to in ["info@example.org", "jd@example.org"] {
+        assert!(deliver(&server, to).starts_with("250"), "{to}");
+    }
+    wait::until("the team's copy", || (messages_of(&server, RENAMED, "pencil") == 2).then_some(()));
+    directory.set("title", &["left"]);
+    assert!(deliver(&server, RENAMED).starts_with("550"));
+}
+
+#[test]
+fn mail_follows_a_directory_through_random_months() {
+    let directory = Directory::start();
+    let options =
+        directory.options().set("ldap", "filter", "\"(&(|(mail=%u)(description=%u))(!(title=left)))\"");
+    let mut server = Server::start_with(options.set("ldap", "alias_attribute", "\"description\""));
+    for (seed, ids) in [(3, "[\"entryUUID\"]"), (4, "[]")] {
+        server.stop();
+        server.reconfigure(|options| options.set("ldap", "id_attributes", ids));
+        server.restart();
+        let mut published: Vec<testkit::source_month::Person> = Vec::new();
+        let mut known = std::collections::BTreeSet::new();
+        months::play(&server, seed, ids != "[]", |people| {
+            // The directory stays reachable.
+            let Some(people) = people else { return };
+            for left in published.iter().filter(|old| people.iter().all(|person| person.number != old.number))
+            {
+                directory
+                    .change_entry(&format!("{seed}-{}", left.number), "modify\nreplace: title\ntitle: left");
+            }
+            for person in people.iter().filter(|person| !published.contains(person)) {
+                let uid = format!("{seed}-{}", person.number);
+                let aliases =
+                    Vec::from_iter(person.aliases.iter().map(|alias| format!("\ndescription: {alias}")))
+                        .concat();
+                let mail = &person.address;
+                let change = if known.insert(person.number) {
+                    format!(
+                        "add\nobjectClass: inetOrgPerson\ncn: A\nsn: User\nuserPassword: {PASSWORD}\nmail: {mail}{aliases}"
+                    )
+                } else {
+                    format!(
+                        "modify\nreplace: title\n-\nreplace: mail\nmail: {mail}\n-\nreplace: description{aliases}"
+                    )
+                };
+                directory.change_entry(&uid, &change);
+            }
+            published = people.to_vec();
+        });
+    }
 }

@@ -66,6 +66,8 @@ fn only_the_mail_of_a_leaver_bounces() {
     assert_eq!(messages_of(&site.server, "web13p1", SECRET), 6);
 
     site.write("ben@example.org", "");
+    assert_eq!(site.deliver(ANNA), "451", "she may only have a new address");
+    site.server.admin_ok(&["account", "remove", ANNA]);
     assert_eq!(site.deliver(ANNA), "550");
 }
 
@@ -103,5 +105,5 @@ fn account_with_a_local_password_is_linked_again() {
     assert!(refused.errors.contains("under the login name web13p1"), "{refused}");
 
     site.write("ben@example.org", "");
-    assert_eq!(site.deliver(ANNA), "550");
+    assert_eq!(site.deliver(ANNA), "451");
 }

@@ -14,6 +14,9 @@ use crate::testing::imap;
 
 const DN: &str = "uid=jdoe,dc=example,dc=org";
 
+/// The binds with the password `slow`.
+static SLOW_BINDS: AtomicUsize = AtomicUsize::new(0);
+
 /// Tags of RFC 4511 §4.
 const BIND_REQUEST: u8 = 0x60;
 const BIND_RESPONSE: u8 = 0x61;
@@ -67,6 +70,12 @@ async fn serve(mut stream: UnixStream) {
         let has = |text: &str| content.windows(text.len()).any(|part| part == text.as_bytes());
         let answers = match operation {
             BIND_REQUEST if has(DN) && has("right") => vec![outcome(BIND_RESPONSE, 0)],
+            BIND_REQUEST if has("slow") => {
+                SLOW_BINDS.fetch_add(1, Ordering::Relaxed);
+                // tidy: allow(test-code): the directory takes this long to refuse.
+                tokio::time::sleep(Duration::from_millis(150)).await;
+                vec![outcome(BIND_RESPONSE, 49)]
+            }
             BIND_REQUEST => vec![outcome(BIND_RESPONSE, 49)],
             SEARCH_REQUEST if has("jdoe") => vec![user(), outcome(SEARCH_DONE, 0)],
             SEARCH_REQUEST if has("everybody") => vec![user(), user(), outcome(SEARCH_DONE, 4)],
@@ -150,6 +159,18 @@ async fn finds_user_and_binds_as_them() {
         }
     }
     assert_eq!(server.connections.load(Ordering::Relaxed), 2, "connections are reused");
+}
+
+#[tokio::test]
+async fn slowly_refused_password_is_sent_once() {
+    let server = Server::start();
+    let urls = vec![url(&server.directory.path().join("ldapi")); 2];
+    let source =
+        LdapSource::new(LdapOptions { urls, timeout: Duration::from_millis(200), ..server.source().options });
+    for _ in 0..2 {
+        assert!(!source.check(DN, &Secret::new("slow".to_owned())).await.expect("an answer"));
+    }
+    assert_eq!(SLOW_BINDS.load(Ordering::Relaxed), 2);
 }
 
 #[tokio::test]

@@ -1,7 +1,10 @@
 //! Auto-provisioning: accounts are created on first use for users known to an external identity source. Tested on one
 //! node, and on three, where names and accounts have different leaders.
 
+mod directory;
+mod following;
 mod login_names;
+mod months;
 mod vacated_addresses;
 
 use std::collections::BTreeMap;
@@ -196,7 +199,7 @@ async fn first_delivery_creates_account_which_outlives_user_removal() {
             let unknown = Err(RecipientRefusal::Unknown);
             assert_eq!(resolve("nobody@example.org").await, unknown);
             source.users.lock().clear();
-            assert_eq!(resolve(JOHN).await, unknown);
+            assert_eq!(resolve(JOHN).await, Err(RecipientRefusal::Undecided));
             assert_eq!(login(&router, JOHN, PASSWORD).await, Err(LoginFailure::Credentials));
             assert_eq!(accounts(&router).await, 2);
             source.add_john(0);
@@ -222,7 +225,7 @@ async fn unreachable_source_is_a_temporary_failure() {
         }
         assert!(router.resolve(&address(JOHN).into(), 0).await.is_ok(), "the account exists");
         let new = router.resolve(&address("office@example.org").into(), 0).await;
-        assert_eq!(new, Err(RecipientRefusal::Temporary));
+        assert_eq!(new, Err(RecipientRefusal::Undecided));
         assert_eq!(login(&router, DEMO, PASSWORD).await, Ok(DEMO.to_owned()));
         *source.is_unreachable.lock() = false;
         assert_eq!(login(&router, JOHN, PASSWORD).await, Ok(JOHN.to_owned()));
@@ -391,7 +394,7 @@ async fn account_follows_its_user_and_not_its_address() {
 
             only_user(JOHN, b"his successor");
             assert_eq!(login(&router, JOHN, PASSWORD).await, Err(LoginFailure::Unavailable));
-            assert_eq!(resolve(JOHN).await, Err(RecipientRefusal::Temporary));
+            assert_eq!(resolve(JOHN).await, Err(RecipientRefusal::Undecided));
             router.account_rename(&by_address(JOHN), address("former@example.org"), false).await.unwrap();
             assert!(resolve(JOHN).await.is_ok_and(|new| new != john));
         };
@@ -427,11 +430,7 @@ async fn reassigned_address_never_opens_the_former_owners_account() {
     let account = async |name| log_in(&router, name, PASSWORD).await.unwrap().map(|login| login.account);
     let work = async {
         let (john, alias) = (account(JOHN).await, "jd@example.org");
-        for id in [None, Some("jane")] {
-            put(alias, id);
-            assert_eq!(account(alias).await, Err(LoginFailure::Unavailable));
-        }
-        router.alias_remove(&address(alias)).await.unwrap();
+        put(alias, Some("jane"));
         let jane = account(alias).await;
         assert!(jane.is_ok() && jane != john);
 
@@ -445,7 +444,7 @@ async fn reassigned_address_never_opens_the_former_owners_account() {
 
         router.account_remove(&by_address(JOHN), Some(std::time::Duration::from_secs(3_600))).await.unwrap();
         put(JOHN, Some("successor"));
-        assert_eq!(router.resolve(&address(JOHN).into(), 0).await, Err(RecipientRefusal::Temporary));
+        assert_eq!(router.resolve(&address(JOHN).into(), 0).await, Err(RecipientRefusal::Undecided));
     };
     world.with_maintenance(work).await;
 }
@@ -533,12 +532,12 @@ async fn mail_waits_while_an_account_cannot_follow_its_user() {
         login(&router, JOHN, PASSWORD).await.expect("a login");
         let moved = UserProfile { key: SourceKey::new("uuid", b"john"), ..UserProfile::new(address(MOVED)) };
         *source.users.lock() = [(MOVED, moved)].into();
-        assert_eq!(deliver().await, Err(RecipientRefusal::Temporary), "an alias would cross");
+        assert_eq!(deliver().await, Err(RecipientRefusal::Undecided), "an alias would cross");
         crate::domains::configure(&router, "example.org", |settings| settings.is_suspended = true)
             .await
             .expect("suspended");
         router.alias_remove(&address("jd@example.org")).await.expect("removed");
-        assert_eq!(deliver().await, Err(RecipientRefusal::Temporary), "its domain is suspended");
+        assert_eq!(deliver().await, Err(RecipientRefusal::Undecided), "its domain is suspended");
         crate::domains::configure(&router, "example.org", |settings| settings.is_suspended = false)
             .await
             .expect("resumed");

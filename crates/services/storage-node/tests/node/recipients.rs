@@ -127,7 +127,7 @@ async fn outcome(router: &AccountRouter, to: &str) -> String {
             found.detail.map_or(user.clone(), |detail| format!("{user}/{detail}"))
         }
         Err(RecipientRefusal::Unknown) => "550".to_owned(),
-        Err(RecipientRefusal::Temporary) => "451".to_owned(),
+        Err(RecipientRefusal::Temporary | RecipientRefusal::Undecided) => "451".to_owned(),
         Err(other) => format!("{other:?}"),
     }
 }
@@ -240,7 +240,7 @@ async fn only_the_owner_of_an_address_may_send_as_it() {
         (Remote::Nowhere, Ok("mary")),
         (Remote::Source, Ok("mary-jane")),
         (Remote::Backend, Ok("mary-jane")),
-        (Remote::SourceDown, Err(RecipientRefusal::Temporary)),
+        (Remote::SourceDown, Err(RecipientRefusal::Undecided)),
     ] {
         let world = site(remote, None).await;
         let router = router_of(&world, remote, delimiters());

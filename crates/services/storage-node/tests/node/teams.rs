@@ -327,7 +327,7 @@ async fn alias_of_several_users_follows_the_identity_source() {
     share(&USERS[..2], true);
     assert_eq!(
         office.world.with_maintenance(resolve(&office.router, INFO)).await,
-        Err(RecipientRefusal::Temporary)
+        Err(RecipientRefusal::Undecided)
     );
     share(&USERS[..2], false);
     office.send("A", &[INFO]).await;

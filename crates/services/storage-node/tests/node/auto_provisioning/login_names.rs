@@ -35,14 +35,14 @@ async fn mail_does_not_bounce_while_only_the_account_or_the_source_has_the_new_a
             assert_eq!(login(&router, FIRST, PASSWORD).await, Ok(RENAMED.to_owned()));
 
             source.name_user(FIRST, JOHN);
-            assert_eq!(mail_for(&router, RENAMED).await, Err(RecipientRefusal::Temporary));
+            assert_eq!(mail_for(&router, RENAMED).await, Err(RecipientRefusal::Undecided));
             rename(RENAMED, JOHN).await;
             assert_eq!(mail_for(&router, JOHN).await, Ok(()));
 
             source.name_user(FIRST, DEMO);
             assert_eq!(
                 mail_for(&router, JOHN).await,
-                Err(RecipientRefusal::Temporary),
+                Err(RecipientRefusal::Undecided),
                 "the name is somebody else's, and the owner may have another"
             );
             source.name_user(SECOND, JOHN);
@@ -67,8 +67,8 @@ async fn each_absence_of_a_login_name_defers_mail_for_seven_days() {
     world.with_maintenance(first_login).await.expect("a login");
     for _ in 0..2 {
         source.users.lock().clear();
-        assert_eq!(mail_after(8).await, Err(RecipientRefusal::Temporary));
-        assert_eq!(mail_after(6).await, Err(RecipientRefusal::Temporary));
+        assert_eq!(mail_after(8).await, Err(RecipientRefusal::Undecided));
+        assert_eq!(mail_after(6).await, Err(RecipientRefusal::Undecided));
         assert_eq!(mail_after(2).await, Err(RecipientRefusal::Unknown));
         source.name_user(FIRST, JOHN);
         assert_eq!(mail_after(0).await, Ok(()));
@@ -130,7 +130,7 @@ async fn local_account_is_linked_only_under_a_login_name_of_its_address() {
         assert_eq!(stored_names(&router).await, [FIRST]);
         assert_eq!(login(&router, JOHN, PASSWORD).await, Ok(JOHN.to_owned()));
         source.users.lock().clear();
-        assert_eq!(mail_for(&router, JOHN).await, Err(RecipientRefusal::Temporary));
+        assert_eq!(mail_for(&router, JOHN).await, Err(RecipientRefusal::Undecided));
     };
     world.with_maintenance(Box::pin(work)).await;
 }

@@ -8,7 +8,7 @@ use storage_node::UnsettledAddresses;
 use super::*;
 
 const LOGIN_NAME: &str = "web12p1";
-const DEFERRED: Result<(), RecipientRefusal> = Err(RecipientRefusal::Temporary);
+const DEFERRED: Result<(), RecipientRefusal> = Err(RecipientRefusal::Undecided);
 
 async fn rename(router: &AccountRouter, from: &str, to: &str) {
     let renamed = router.account_rename(&by_address(from), address(to), false).await;
@@ -254,7 +254,7 @@ async fn vacancy_ends_after_seven_days_and_the_scan_then_deletes_its_records() {
     let (_source, world) = after_rename(1, JOHN).await;
     let router = world.router();
     let during = (DEFERRED, DEFERRED, Ok(0));
-    let afterwards = (Ok(()), Err(RecipientRefusal::Unknown), Ok(2));
+    let afterwards = (Ok(()), DEFERRED, Ok(2));
     for (days, expected) in [(6, during), (2, afterwards)] {
         tokio::time::advance(Duration::from_hours(24 * days)).await;
         let work = async {
