@@ -1,9 +1,9 @@
 //! The directory or bucket of backups, and that of offloaded mail.
 
-use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use host::bounded_file::{self, SECRET_BYTES_MAX};
 use host::exit::{Exit, Failure, OrExit};
 use packs::{Location, S3Credentials, S3Identity, S3Location};
 use settings::{DestinationSettings, S3CredentialSource, S3Login, Settings, aws_variable};
@@ -22,7 +22,9 @@ pub(super) fn location(
         return Ok(of.destination.map(|path| Location::Directory(PathBuf::from(path))));
     };
     let (key, file) = of.s3_ca_file;
-    let authority = file.map(|file| fs::read(file).or_exit(Exit::Config, super::file_context(key, file)));
+    let authority = file.map(|file| {
+        bounded_file::read(file, SECRET_BYTES_MAX).or_exit(Exit::Config, super::file_context(key, file))
+    });
     Ok(Some(Location::S3(Box::new(S3Location {
         bucket: bucket.to_owned(),
         prefix: prefix.to_owned(),

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::fs;
 use std::path::Path;
 
 use base64::Engine;
@@ -53,7 +52,8 @@ fn take(files: &mut BTreeMap<String, Vec<u8>>, certificate: &CertificateFiles) -
 }
 
 fn take_file(files: &mut BTreeMap<String, Vec<u8>>, path: &Path) -> Result<(), Failure> {
-    let content = fs::read(path).or_exit(Exit::Io, path.display())?;
+    let content = host::bounded_file::read(path, host::bounded_file::SECRET_BYTES_MAX)
+        .or_exit(Exit::Io, path.display())?;
     let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     files.insert(name, content);
     Ok(())
@@ -111,7 +111,7 @@ mod tests {
             "server.key",
             "storage-node-2.pem",
         ] {
-            let kept = fs::read(directory.path().join(name)).expect("kept");
+            let kept = std::fs::read(directory.path().join(name)).expect("kept");
             assert_eq!(value(&text, name), Some(&*STANDARD.encode(kept)), "{name}");
         }
         assert_eq!((value(&text, "ca.key"), value(&text, "storage-node-3.pem")), (None, None));

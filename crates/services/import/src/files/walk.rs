@@ -238,6 +238,11 @@ fn open(path: &Path) -> io::Result<(File, u64)> {
 
 /// Reads a text file of a mail server without a byte order mark and with LF line endings; `None` if it does not exist.
 pub(crate) fn read_text(path: &Path) -> io::Result<Option<Vec<u8>>> {
+    /// It fits the UID list of a few million messages.
+    const MEBIBYTES_MAX: u64 = 256;
+    if metadata(path).is_ok_and(|found| found.len() > MEBIBYTES_MAX << 20) {
+        return Err(io::Error::other(format!("larger than the limit of {MEBIBYTES_MAX} MiB")));
+    }
     let text = match read(path) {
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
             return Ok(None);
