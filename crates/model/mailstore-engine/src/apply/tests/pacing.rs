@@ -107,6 +107,7 @@ fn restarts_cost_only_the_time_that_has_passed() {
     let mut steady = looping.copy_of_data();
     for pause in [[Duration::from_secs(5); 500], [DAY * 7; 500]].concat() {
         looping.restart_after(pause);
+        looping.time = looping.time.after(Duration::from_secs(1));
         looping.first_new_uid(1);
     }
     looping.restart_after(HOUR);
