@@ -40,7 +40,8 @@ impl AccountRouter {
         before: AccountInfo,
         placeholder: AccountInfo,
     ) -> Result<(), StoreError> {
-        let (account, replaced) = (before.account.id, placeholder.account.id);
+        let account = before.account.id;
+        let replaced = placeholder.account.id;
         let address = placeholder.account.address.clone();
         let domain = address.domain().map(|domain| format!("@{domain}")).unwrap_or_default();
         let aside = Address::parse(&format!("replaced-{replaced}{domain}")).ok_or(Rejection::AddressTaken)?;

@@ -19,7 +19,8 @@ pub(crate) enum Confirmation {
 impl AccountRouter {
     /// Lets the leader of an account compare one of its address records with the identity source.
     pub(crate) async fn confirm(&self, record: &AddressRecord) -> Result<Confirmation, StoreError> {
-        let (address, holder) = (&record.address, record.account);
+        let address = &record.address;
+        let holder = record.account;
         match self
             .at_leader(holder, |node| async move { node.confirm_holder(address, Some(holder)).await })
             .await

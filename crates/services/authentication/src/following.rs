@@ -186,7 +186,7 @@ impl Provisioner {
             let router = self.store.router()?;
             match Box::pin(router.take_listed_alias(account.id, alias)).await {
                 Ok(()) => {}
-                Err(StoreError::Rejected(error)) => {
+                Err(error @ (StoreError::Rejected(_) | StoreError::SourceUnavailable(_))) => {
                     tracing::info!(account = %account.id, %alias, %error, "failed to add an alias from the identity source; skipping it");
                 }
                 Err(error) => {

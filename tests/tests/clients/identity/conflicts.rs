@@ -52,6 +52,7 @@ fn printed_remedies_end_all_conflicts() {
             ("right", "stable_id=2 aliases=sales@example.org"),
             ("vacated", ""),
             ("renamed", ""),
+            ("married", ""),
         ],
     );
 
@@ -69,7 +70,8 @@ fn printed_remedies_end_all_conflicts() {
         let command = problem["command"]
             .as_str()
             .expect("a command")
-            .replace("OTHER-ADDRESS", &format!("former.{name}@example.org"));
+            .replace("OTHER-ADDRESS", &format!("former.{name}@example.org"))
+            .replace("NEW-ADDRESS", "married@example.org");
         let mut words: Vec<_> = command.split(' ').skip(1).collect();
         if name == "vacated" {
             words.push("--password-stdin");
@@ -81,7 +83,8 @@ fn printed_remedies_end_all_conflicts() {
         }
         assert_eq!(code(&server, name), after, "{name}");
     }
-    assert_eq!(code(&server, "right"), "250");
+    assert_eq!(["right", "married"].map(|name| code(&server, name)), ["250"; 2]);
+    assert_eq!(messages_of(&server, "married@example.org", PASSWORD), 2);
     wait::until("the end of all conflicts", || problems(&server, "@example.org").is_empty().then_some(()));
 }
 

@@ -14,7 +14,7 @@ pub(super) fn conflicts(cluster: &Diagnosis) -> Vec<Problem> {
     }
     let problems = kinds.into_iter().filter_map(|(kind, addresses)| {
         let (text, fix) = explain(kind, &word(addresses.first()?));
-        let detail = format!("{text}: {}", Vec::from_iter(addresses).join(", "));
+        let detail = format!("{text}: {}", addresses.into_iter().collect::<Vec<_>>().join(", "));
         Some(Problem::new(Check::UserSources, text, fix).in_detail(&detail))
     });
     problems.collect()
@@ -24,9 +24,9 @@ fn explain(kind: &str, address: &str) -> (&'static str, Fix) {
     let (text, advice, command) = match kind {
         "owner_missing" => (
             "mail is deferred for accounts whose user the identity source no longer finds",
-            "If the user has a new address, use `facteur account rename`; for a new login name, `facteur account passwd --from-source \
-             --login-name`. If they have left, remove the account, or give it a forward or a member. After seven days its mail is refused.",
-            format!("facteur account remove {address}"),
+            "If the user has a new address, rename the account. For a new login name, use `facteur account passwd --from-source \
+             --login-name`. If they have left, use `facteur account remove`, or give it a forward or a member. After seven days its mail is refused.",
+            format!("facteur account rename {address} NEW-ADDRESS"),
         ),
         "other_user" => (
             "mail is deferred for accounts whose address the identity source gives to another user",

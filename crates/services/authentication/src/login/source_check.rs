@@ -1,10 +1,10 @@
 //! The check of a user's state in their identity source, which every kind of credential passes.
 
+use mailstore::StoreError;
 use mailstore::account::Account;
 use mailstore::address::Address;
 use mailstore::login::{LoginRule, Protocols};
 use mailstore::ports::{LoginFailure, LoginRequest};
-use mailstore::{SourceOutage, StoreError};
 use sasl::{IdentityQuery, UserProfile};
 
 use super::admission::refusal;
@@ -22,12 +22,7 @@ pub(super) fn identity_query(request: &LoginRequest, name: &Address) -> Identity
 
 /// Returns whether an error is a temporary failure of the login, which the router must not retry.
 pub(super) fn is_temporary(error: &StoreError) -> bool {
-    matches!(
-        error,
-        StoreError::SourceUnavailable(
-            SourceOutage::Timeout | SourceOutage::SharedAddress | SourceOutage::OtherOwner
-        )
-    )
+    matches!(error, StoreError::SourceUnavailable(_))
 }
 
 /// Applies a source's restrictions. `has_bound` says that the source itself has accepted the password.
