@@ -143,3 +143,42 @@ def test_demo_story_adds_up(server: Server) -> None:
     domains = ("brasserie.example", "studio.example", "town.example")
     used = sum(server.call("GET", f"/domains/{name}/usage")["storage_bytes"] for name in domains)
     assert used <= server.call("GET", "/site")["cluster"]["mail_bytes"] < 2 * used
+
+
+def test_name_is_found_as_it_is_typed(visitor: Visitor, server: Server, domain: str) -> None:
+    zoe, sean, gone = (server.add_account(f"{name}@{domain}") for name in ("zoé.lefèvre", "o'brien", "paul.gone"))
+    server.call("DELETE", f"/accounts/{gone}")
+    visitor.log_in_staff(server.token(domain, "help-desk", "--domain", domain))
+    typed = {
+        "Zoe Lefevre": zoe,
+        "O\u2019Brien": sean,
+        f"mailto:{zoe}": zoe,
+        "Paul Gone": gone,
+        f"zoe.lefevre@{domain}": zoe,
+    }
+    for text, address in typed.items():
+        visitor.find(text)
+        visitor.sees(address)
+
+
+def test_domain_is_added_once_and_removed_while_empty(visitor: Visitor, server: Server, domain: str) -> None:
+    visitor.log_in_staff(server.site_token, "/domains")
+    visitor.press("Add domain")
+    visitor.answer("Add", {"Domain": f" {domain.upper()} "})
+    expect(visitor.dialog.get_by_role("alert")).to_contain_text("exists already")
+    visitor.answer("Add", {"Domain": f"bücher.{domain}"})
+    expect(visitor.main.locator("h1")).to_have_text(f"bücher.{domain}")
+    visitor.sees("Active")
+    visitor.press("Add account")
+    visitor.answer("Add", {"Address": f"anna@{domain}"})
+    expect(visitor.dialog.get_by_role("alert")).to_contain_text(f"not an address in bücher.{domain}")
+    visitor.press("Cancel")
+    visitor.press("Remove domain")
+    visitor.answer("Remove")
+    assert server.request(server.site_token, "GET", f"/domains/bücher.{domain}").status_code == 404
+
+
+def test_campaign_is_found_by_its_pasted_sender(visitor: Visitor, server: Server) -> None:
+    visitor.log_in_staff(server.site_token, "/remove-mail")
+    visitor.count({"Sender": "IT Support <support@mail-check.example>"})
+    visitor.sees("Found 22 messages")

@@ -6,7 +6,7 @@ import pytest
 from monitoring.demo import wait_until
 from playwright.sync_api import expect
 
-from .server import Server
+from .server import PASSWORD, Server
 from .visitor import Visitor
 
 
@@ -131,3 +131,11 @@ def test_site_administrator_raises_the_sending_limit(visitor: Visitor, server: S
     visitor.press("Set sending limit")
     visitor.answer("Save", {"Recipients per hour": "2000"}, about=anna)
     visitor.sees("2,000 recipients an hour")
+
+
+def test_stolen_password_is_refused_as_the_new_one(desk: Visitor) -> None:
+    for verb in ("Secure account", "Reset password"):
+        desk.press(verb)
+        desk.answer(verb, {"New password": PASSWORD})
+        expect(desk.dialog.get_by_role("alert")).to_contain_text("the same as the current one")
+        desk.press("Cancel")

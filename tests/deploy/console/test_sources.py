@@ -3,6 +3,7 @@
 import json
 import re
 import subprocess
+from collections import Counter
 from pathlib import Path
 from urllib.parse import unquote
 
@@ -27,9 +28,17 @@ def test_checker_finds_nothing(command: str) -> None:
     subprocess.run([NODE, NODE_MODULES / ".bin" / tool, *arguments], cwd=SOURCES, check=True)
 
 
-def test_server_embeds_every_script() -> None:
-    embedded = re.findall(r"console/(\w+\.js)", (SOURCES.parent / "src/console.rs").read_text())
-    assert sorted([*embedded, "types.js"]) == sorted(file.name for file in SOURCES.glob("*.js"))
+def test_logic_passes_its_own_tests() -> None:
+    subprocess.run([NODE, "--test", "tests/*.test.js"], cwd=SOURCES, check=True)
+
+
+def test_modules_can_share_a_scope_and_export_nothing_unused() -> None:
+    sources = "".join(file.read_text() for file in SOURCES.glob("*.js"))
+    tests = "".join(file.read_text() for file in SOURCES.glob("tests/*.js"))
+    declared = re.findall(r"^(export )?(?:async function|function|class|const|let) (\w+)", sources, re.M)
+    assert [name for name, count in Counter(name for _, name in declared).items() if count > 1] == []
+    imported = re.findall(r"\w+", " ".join(re.findall(r"^import \{(.*?)\}", sources + tests, re.M | re.S)))
+    assert {name for exported, name in declared if exported} - set(imported) == set()
 
 
 def test_page_has_the_mark_of_the_manual() -> None:

@@ -7,6 +7,7 @@ import ssl
 import subprocess
 from collections.abc import Iterator
 from contextlib import closing
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -125,24 +126,71 @@ def test_user_locks_out_an_intruder(visitor: Visitor, server: Server, anna: str)
             server.imap(anna, password)
 
 
-def test_forms_save_only_what_was_changed(visitor: Visitor, server: Server, domain: str, anna: str) -> None:
+def test_form_saves_what_it_shows_or_names_the_conflict(
+    visitor: Visitor, server: Server, domain: str, anna: str
+) -> None:
     ben, cem = (server.add_account(f"{name}@{domain}") for name in ("ben", "cem"))
-    server.call("PUT", f"/accounts/{anna}/vacation", {"text": "Away."})
+    forward = f"/accounts/{anna}/forward"
+    server.call("PUT", forward, {"targets": [ben], "keep_copy": True})
     visitor.log_in_user(anna)
-    visitor.task("Forward my mail")
-    visitor.press("Set forward")
-    server.call("PUT", f"/accounts/{anna}/forward", {"targets": [ben], "keep_copy": False})
-    visitor.answer("Save", {"Forward to": cem})
-    assert server.call("GET", f"/accounts/{anna}/forward") == {"targets": [ben, cem], "keep_copy": True}
-    visitor.task("Out of office")
-    visitor.press("Edit reply")
-    server.call("PUT", f"/accounts/{anna}/vacation", {"text": "Away until May."})
-    visitor.answer("Save", {"Subject": "Absent"})
-    visitor.sees("Absent", "Away until May.", "Replying")
-    for edge, year, state in (("end", 2020, "Ended"), ("start", 2099, "Not started")):
-        server.call("PUT", f"/accounts/{anna}/vacation", {"text": "Away.", edge: f"{year}-01-01T00:00:00Z"})
-        visitor.task("Out of office")
-        visitor.sees(state)
+    visitor.follow("Forward my mail")
+    visitor.press("Edit forward")
+    server.call("PATCH", forward, {"keep_copy": False})
+    visitor.answer("Save")
+    assert server.call("GET", forward) == {"targets": [ben], "keep_copy": True}
+
+    visitor.press("Edit forward")
+    visitor.answer("Save", {"Forward to": "noah@gmail"})
+    expect(visitor.dialog).to_contain_text("lacks the ending")
+    server.call("PATCH", forward, {"add": [cem]})
+    visitor.answer("Save", {"Forward to": "Noah N. <mailto:Noah@bücher.example>"})
+    expect(visitor.dialog).to_contain_text("Somebody else has changed this")
+    assert server.call("GET", forward)["targets"] == [ben, cem]
+    visitor.answer("Save")
+    assert server.call("GET", forward)["targets"] == ["noah@xn--bcher-kva.example"]
+    visitor.sees("noah@bücher.example")
+
+
+def test_reply_shows_first_keeps_its_text_and_admits_when_it_is_not_sent(
+    visitor: Visitor, server: Server, anna: str
+) -> None:
+    vacation = f"/accounts/{anna}/vacation"
+    server.call("PUT", vacation, {"text": "Away until May."})
+    visitor.log_in_user(anna)
+    visitor.sees("Out-of-office reply", "Replying")
+    visitor.follow("without an end")
+    visitor.press("Switch off")
+    assert datetime.fromisoformat(server.call("GET", vacation)["end"]) < datetime.now(UTC)
+    visitor.press("Switch on")
+    visitor.answer("Save")
+    assert server.call("GET", vacation) == {"subject": None, "text": "Away until May.", "start": None, "end": None}
+
+    server.call("PATCH", f"/accounts/{anna}/protocols", {"submission": False})
+    visitor.log_in_user(anna)
+    visitor.sees("Cannot be sent", "Sending is switched off")
+    visitor.follow("Out of office")
+    assert visitor.main.get_by_role("button").all_inner_texts() == ["Switch off", "Remove reply"]
+    visitor.press("Switch off")
+    visitor.sees("Away until May.")
+    assert server.call("GET", vacation)["end"]
+
+
+def test_oldest_deleted_message_is_reached_by_pages_and_by_search(visitor: Visitor, server: Server, anna: str) -> None:
+    with server.imap(anna) as imap:
+        for number in range(71):
+            imap.append("Trash", r"\Deleted", "", f"Subject: letter {number:02}\r\n\r\n".encode())
+        imap.select("Trash")
+        imap.close()
+    visitor.log_in_user(anna)
+    visitor.follow("Get back deleted mail")
+    visitor.follow("Next page")
+    expect(visitor.main.locator("tbody tr")).to_have_count(21)
+    visitor.sees("letter 00")
+    visitor.main.get_by_label("Subject").fill(" LETTER 00 ")
+    visitor.press("Filter")
+    visitor.press("Restore these")
+    visitor.answer("Restore", about="1 message")
+    assert server.messages(anna) == 1
 
 
 def test_script_that_forwards_and_replies_is_shown(visitor: Visitor, server: Server, anna: str, tmp_path: Path) -> None:
@@ -172,7 +220,8 @@ def test_only_the_owner_sees_subjects_and_restores_one(
     visitor.log_in_user(anna, reset["password"])
     visitor.task("Get back deleted mail")
     visitor.sees("1 message can be restored")
-    expect(visitor.main).not_to_contain_text(re.compile("holiday|bob@"))
+    expect(visitor.main).not_to_contain_text(re.compile("holiday|bob@|Subject"))
+    assert server.with_ticket(visitor.ticket(), "GET", "/me/deleted-mail?subject=h").status_code == 403
 
 
 def test_console_stays_below_a_prefix(visitor: Visitor, server: Server, anna: str) -> None:

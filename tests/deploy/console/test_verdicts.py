@@ -26,25 +26,10 @@ def test_history_leads_to_a_verdict_only_with_a_cause(visitor: Visitor, server: 
     usual = event("login", 200, HOME)
     guesses = [event("login_failed", 5, STRANGER, 40), event("login", 3, STRANGER)]
     limit = event("sending_limit", 0.5, HOME, detail="reached")
-    # A typing error, a login, a new password, and ten retries with the old one.
-    stale = [event("login", 5, STRANGER), event("password", 4, HOME)]
-    retries = event("login_failed", 3, STRANGER, 10)
-    typo = event("login_failed", 6, STRANGER)
     cases = [
-        ([*stale, retries, typo], None),
-        ([*stale, typo | {"count": 11, "until": retries["until"]}], None),
-        ([*guesses, event("login_failed", 1, STRANGER, 5)], f"{STRANGER} failed to log in 40 times"),
         ([event("sending_limit", 1.5, HOME, detail="reached")], None),
         (guesses, f"{STRANGER} failed to log in 40 times"),
-        (guesses[:1], None),
-        ([event("login_failed", 5, STRANGER, 3), guesses[1]], None),
-        ([*guesses, event("password", 4, HOME)], None),
-        ([*guesses, event("password", 6, HOME)], None),
-        ([*guesses, event("secured", 6, HOME)], None),
-        ([*guesses, event("password", 48, HOME)], f"{STRANGER} failed to log in 40 times"),
-        ([event("login_failed", 5, HOME, 400), event("login", 3, HOME)], None),
         ([event("forward", 2, STRANGER, detail="to me@example.net")], f"{STRANGER} set a forward to me@example.net"),
-        ([event("forward", 2, HOME, detail="to me@example.net")], None),
         ([limit], "reached its sending limit"),
         ([event("account", 0.2, HOME, detail="sending limit changed"), limit], None),
     ]
@@ -92,4 +77,17 @@ def test_full_account_offers_to_empty_trash(visitor: Visitor, server: Server, an
     visitor.audit()
     visitor.press("Empty Trash")
     visitor.answer("Remove mail")
+    expect(visitor.main.locator(".verdict")).to_have_count(0)
+
+
+def test_typing_errors_on_this_device_are_no_theft(visitor: Visitor, anna: str) -> None:
+    own = "127.0.0.1"
+    history = {"login_failed": [event("login_failed", 0.2, own, 13)], "login": [event("login", 0.1, own)]}
+
+    def of_kind(url: str) -> dict[str, Any]:
+        return {"items": history.get(url.partition("kind=")[2].partition("&")[0], []), "next": None}
+
+    visitor.page.route("**/history?*", lambda route: route.fulfill(json=of_kind(route.request.url)))
+    visitor.log_in_user(anna)
+    visitor.sees("Failed login \u00d7\u00a013")
     expect(visitor.main.locator(".verdict")).to_have_count(0)

@@ -1,46 +1,23 @@
 // The ways into and out of an account: protocols, sessions and the inventory.
 
-/** @type {Record<string, string>} */
-const INVENTORY_LABELS = {
-  app_password: t`App password`,
-  forward: t`Forward`,
-  vacation: t`Out-of-office reply`,
-  active_script: t`Filter script`,
-  imapsieve_script: t`Folder script`,
-  other_script: t`Other script`,
-  imapsieve_events: t`Pending script runs`,
-  grant: t`Shared folder`,
-  urlauth_key: t`Message links`,
-  identity: t`Sender identity`,
-  queued_mail: t`Queued mail`,
-  member: t`Member`,
-};
+import { call, get } from "./api.js";
+import { button, rowButton } from "./dialogs.js";
+import { optionalField } from "./fields.js";
+import { moment, PROTOCOLS, protocolName } from "./format.js";
+import { ask, askToDelete } from "./forms.js";
+import { inventoryList } from "./inventory.js";
+import { counted, rich, t } from "./language.js";
+import { membersCard } from "./members.js";
+import { aside, badge, hint } from "./notices.js";
+import { appPasswordsCard } from "./passwords.js";
+import { isOwner, may } from "./roles.js";
+import { accountPath, pathOf } from "./route.js";
+import { ACTION, card, loaded, table } from "./ui.js";
 
-/** Leaves the user's own words as they are. @param {InventoryItem} item */
-function inventoryDetail({ kind, detail }) {
-  if (kind === "app_password") return withProtocolNames(detail);
-  return ["forward", "queued_mail", "member"].includes(kind) ? serverDetail(detail) : detail;
-}
-
-/** @param {Inventory} inventory */
-function inventoryList({ items, omitted }) {
-  const list = table(items, t`There are no app passwords, forwards, filters or shared folders.`, (item) => ({
-    [t`Kind`]: box("unbroken", INVENTORY_LABELS[item.kind] ?? item.kind),
-    [t`Details`]: [
-      joined(
-        item.name,
-        folderName(item.mailbox),
-        item.count !== null && formatCount(item.count),
-        item.targets.length > 0 && t`to ${item.targets.map(serverDetail).join(", ")}`,
-      ),
-      aside(joined(inventoryDetail(item), item.unknown_targets && t`It may also send to addresses that are not shown.`)),
-    ],
-  }));
-  return [list, omitted > 0 && hint(t`And ${formatCount(omitted)} more.`)];
-}
+/** @import { Account, Inventory, MailSession, Page } from "./types.js" */
 
 /** @param {Account} account @param {number?} limit */
-function editSendingLimit(account, limit) {
+export function editSendingLimit(account, limit) {
   ask({
     title: t`Sending limit of ${account.address}`,
     text: t`Leave it empty for the site's limit, or enter 0 for none. Saving also refills the account's budget.`,
@@ -90,7 +67,7 @@ function protocolSwitch(account, protocol) {
 }
 
 /** @param {Account} account */
-function protocolsCard(account) {
+export function protocolsCard(account) {
   const list = table(Object.keys(PROTOCOLS), "", (name) => ({
     [t`Protocol`]: [PROTOCOLS[name], name === "managesieve" && aside("ManageSieve")],
     [t`State`]: account.protocols[name] ? t`On` : badge("warning", t`Off`),
@@ -123,7 +100,7 @@ async function sessionsCard(account) {
 }
 
 /** @param {Account} account */
-function accessTab(account) {
+export function accessTab(account) {
   return loaded(
     sessionsCard(account),
     appPasswordsCard(account),

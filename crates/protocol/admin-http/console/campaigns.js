@@ -1,8 +1,26 @@
 // The page that finds a phishing campaign or a misdirected message, shows who has sent the matches, and removes the chosen ones.
 
+import { senderPart } from "./addresses.js";
+import { button, whileBusy } from "./dialogs.js";
+import { box, element, fill } from "./dom.js";
+import { checkbox, field, input, onSubmit, optionalField } from "./fields.js";
+import { DAY_MS, formatCount, fromLocalTime, sumOf, toLocalTime } from "./format.js";
+import { counted, t } from "./language.js";
+import { aside, errorNotice, hint, notice } from "./notices.js";
+import { countMail, evictionConsent, failureList, progressLine, recentRemovalsCard, removeMail, SITE_SCOPE } from "./removals.js";
+import { may } from "./roles.js";
+import { pathOf, route } from "./route.js";
+import { card, heading, table } from "./ui.js";
+
+/** @import { Content } from "./dom.js" */
+/** @import { Values } from "./fields.js" */
+/** @import { Count, Scope } from "./removals.js" */
+/** @import { Domain, Sender, Totals } from "./types.js" */
+
 /** @param {Values} values */
 function campaignSelection(values) {
-  const [sender, subject, message_id] = [values.sender, values.subject, values.id].map((text) => text?.trim() || undefined);
+  const sender = senderPart(values.sender);
+  const [subject, message_id] = [values.subject, values.id].map((text) => text?.trim() || undefined);
   if (!sender && !subject && !message_id) throw new Error(t`Enter a sender, a subject or a Message-ID.`);
   return { sender, subject, message_id, since: fromLocalTime(values.since), skip_drafts_and_sent: !values.own };
 }
@@ -119,7 +137,7 @@ function campaignFields() {
 }
 
 /** @param {Scope} scope */
-async function campaignPage(scope) {
+export async function campaignPage(scope) {
   const result = element("div", { class: "stack result", tabindex: "-1" });
   const recent = box("stack", await recentRemovalsCard(scope));
   const progress = progressLine();
@@ -162,10 +180,10 @@ async function campaignPage(scope) {
 }
 
 /** @param {Domain} domain */
-function removalTab({ name }) {
+export function removalTab({ name }) {
   return campaignPage({ name, path: pathOf("domains", name) });
 }
 
-async function siteRemovalScreen() {
+export async function siteRemovalScreen() {
   return [heading(t`Remove mail from all domains`), ...(await campaignPage(SITE_SCOPE))];
 }

@@ -1,5 +1,22 @@
 // Asks for the credentials again before a lasting change. The form of that change stays open behind the question.
 
+import { button, whileBusy } from "./dialogs.js";
+import { box, element, fill } from "./dom.js";
+import { field, onSubmit } from "./fields.js";
+import { t } from "./language.js";
+import { authorizationOf } from "./login.js";
+import { errorNotice, paragraph } from "./notices.js";
+import { REDIRECT_URI, visitProvider } from "./oidc.js";
+import { checkCurrent, current, isOwner } from "./roles.js";
+import { route } from "./route.js";
+import { requireAuthentication, storedTicket, storeTicket, TICKET_KEY } from "./stored_ticket.js";
+import { dropLogin, holderOf, newTicket } from "./ticket.js";
+
+/** @import { Values } from "./fields.js" */
+/** @import { Login } from "./roles.js" */
+/** @import { Provider } from "./site.js" */
+/** @import { StoredTicket } from "./stored_ticket.js" */
+
 /** The location of a window that only repeats the single sign-on for another one. */
 const SIGN_ON_AGAIN = "sign-on-again";
 
@@ -44,7 +61,7 @@ function signOnAgainForm() {
 }
 
 /** Returns the authorization with which to repeat a request. @param {Login} login @returns {Promise<string>} */
-function confirmLogin(login) {
+export function confirmLogin(login) {
   const title = t`Confirm that it is you`;
   const failure = box("");
   const dialog = element("dialog", { "aria-label": title });
@@ -89,7 +106,7 @@ function confirmLogin(login) {
 }
 
 /** Does the work of a window that `signOnAgainForm` has opened. @param {Provider} provider @param {boolean} hasReturned */
-async function signOnForOpener(provider, hasReturned) {
+export async function signOnForOpener(provider, hasReturned) {
   if (route().name !== SIGN_ON_AGAIN) return;
   if (!hasReturned) {
     requireAuthentication();
@@ -99,4 +116,11 @@ async function signOnForOpener(provider, hasReturned) {
   history.replaceState(null, "", `#/${route().kind}`);
   if (current.failure) throw current.failure;
   window.close();
+}
+
+export function followOtherTabs() {
+  const follow = () => storedTicket()?.ticket !== current.login?.ticket && (confirmation.adopt ?? dropLogin)();
+  window.addEventListener("storage", ({ key }) => [null, TICKET_KEY].includes(key) && follow());
+  // A page in the back/forward cache gets no events.
+  window.addEventListener("pageshow", ({ persisted }) => persisted && follow());
 }

@@ -5,7 +5,7 @@
 /** @typedef {Record<string, string | boolean | null | undefined>} Attributes */
 
 /** Drops the parts whose condition did not hold. @param {Content[]} content */
-function present(content) {
+export function present(content) {
   return content.flat().flatMap((part) => part || []);
 }
 
@@ -13,7 +13,7 @@ function present(content) {
  * @template {keyof HTMLElementTagNameMap} Tag
  * @param {Tag} tag @param {Attributes} attributes @param {Content[]} content
  */
-function element(tag, attributes = {}, ...content) {
+export function element(tag, attributes = {}, ...content) {
   const created = document.createElement(tag);
   for (const [name, value] of Object.entries(attributes)) {
     if (value === true) created.setAttribute(name, "");
@@ -24,16 +24,27 @@ function element(tag, attributes = {}, ...content) {
 }
 
 /** @param {string} classes @param {Content[]} content */
-function box(classes, ...content) {
+export function box(classes, ...content) {
   return element("div", { class: classes }, ...content);
 }
 
 /** @param {Element} parent @param {Content[]} content */
-function fill(parent, ...content) {
+export function fill(parent, ...content) {
   parent.replaceChildren(...present(content));
 }
 
 /** Returns an element of page.html. @param {"banner" | "waiting" | "screen" | "announcement" | "site" | "languages"} id */
-function byId(id) {
+export function byId(id) {
   return /** @type {HTMLElement} */ (document.getElementById(id));
+}
+
+/** Gives an element new content, but keeps the nodes that are equal, with their focus and selection. @param {Element} parent @param {Node[]} nodes */
+export function patch(parent, nodes) {
+  const old = Array.from(parent.childNodes);
+  if (old.length !== nodes.length) return parent.replaceChildren(...nodes);
+  for (const [index, node] of nodes.entries()) {
+    const kept = old[index];
+    if (!kept.cloneNode().isEqualNode(node.cloneNode())) kept.replaceWith(node);
+    else if (kept instanceof Element) patch(kept, Array.from(node.childNodes));
+  }
 }

@@ -1,7 +1,30 @@
 // The list of domains, and the screen of one. Opening it reads one page of accounts, whatever its size.
 
+import { bareDomain } from "./addresses.js";
+import { addAlias, removeAliasButton } from "./aliases.js";
+import { call, get, getOptional, getPage, PARTIAL } from "./api.js";
+import { removalTab } from "./campaigns.js";
+import { button } from "./dialogs.js";
+import { box, element } from "./dom.js";
+import { field, optionalField } from "./fields.js";
+import { formatCount, formatSize, GIB, moment } from "./format.js";
+import { ask, deleteOnce } from "./forms.js";
+import { rich, t } from "./language.js";
+import { purgeAccountButton, restoreAccountButton } from "./lifecycle.js";
+import { accountsTab, exportButton, sortedIfWhole, summaryTiles } from "./lists.js";
+import { aside, badge, partialNotice } from "./notices.js";
+import { editQuota } from "./quota.js";
+import { may, mayAddTo } from "./roles.js";
+import { holderPath, pathOf, render, setLocation } from "./route.js";
+import { teamsTab } from "./teams.js";
+import { issueToken } from "./tokens.js";
+import { ACTION, breadcrumbs, card, facts, gauge, link, loaded, pager, tabbed, table, titleBar } from "./ui.js";
+
+/** @import { Account, Domain, HeldAddress, Page } from "./types.js" */
+
 /** @param {Domain} domain */
-function domainState({ suspended, alias_of, hosted }) {
+function domainState({ suspended, unfinished, alias_of, hosted }) {
+  if (unfinished) return badge("warning", suspended ? t`Partly suspended` : t`Change unfinished`);
   if (suspended) return badge("problem", t`Suspended`);
   if (alias_of) return badge("", t`Alias of ${alias_of}`);
   return hosted ? badge("ok", t`Active`) : badge("warning", t`Not hosted here`);
@@ -21,10 +44,12 @@ function addDomain() {
       optionalField(t`Account limit`, "accounts", { type: "number", min: "1" }, t`Leave it empty for no limit.`),
     ],
     verb: t`Add`,
-    action: async ({ name, storage, accounts }) => {
+    action: async ({ name: typed, storage, accounts }, isRepeat) => {
+      const name = bareDomain(typed);
+      if (!isRepeat && (await getOptional(pathOf("domains", name)))) throw new Error(t`${name} exists already.`);
       /** @type {Domain} */
       const domain = await call("POST", "/domains", {
-        name: name.trim(),
+        name,
         default_quota: storage ? { storage_bytes: Math.round(Number(storage) * GIB) } : undefined,
         accounts_max: accounts ? Number(accounts) : undefined,
       });
@@ -34,8 +59,36 @@ function addDomain() {
   });
 }
 
+/** @param {string} name */
+function removeDomain(name) {
+  ask({
+    title: t`Remove ${name}?`,
+    text: t`Its mail is no longer accepted here, its tokens end, and its removed accounts cannot be restored into it.`,
+    verb: t`Remove`,
+    isDestructive: true,
+    action: async (_, isRepeat) => {
+      await deleteOnce(pathOf("domains", name), isRepeat);
+      setLocation("/domains");
+    },
+    done: t`Removed ${name}.`,
+  });
+}
+
+/** Says that an outage has kept a change from some accounts. @param {Domain} domain */
+function unfinishedNotice({ name, suspended, unfinished }) {
+  if (!unfinished) return null;
+  const finish = async () => {
+    await call("PATCH", pathOf("domains", name), { suspended: (await get(pathOf("domains", name))).suspended });
+    await render();
+  };
+  const text = suspended
+    ? t`The suspension has not reached all accounts, so some can still log in.`
+    : t`The last change has not reached all accounts, so some may still be locked out.`;
+  return box("notice warning row spread", text, may("site") && button(t`Finish it`, finish, "primary"));
+}
+
 /** @param {Domain} domain */
-function domainActions({ name, suspended }) {
+function domainActions({ name, suspended, alias_of, accounts, teams }) {
   const verb = suspended ? t`Resume` : t`Suspend`;
   const change = () =>
     ask({
@@ -49,8 +102,9 @@ function domainActions({ name, suspended }) {
       done: suspended ? t`Resumed ${name}.` : t`Suspended ${name}.`,
     });
   return [
-    button(t`Issue token`, () => issueToken(name)),
-    button(suspended ? t`Resume domain` : t`Suspend domain`, change, suspended ? "" : "problem"),
+    !alias_of && button(t`Issue token`, () => issueToken(name)),
+    !alias_of && button(suspended ? t`Resume domain` : t`Suspend domain`, change, suspended ? "" : "problem"),
+    accounts + teams === 0 && button(t`Remove domain`, () => removeDomain(name), "problem"),
   ];
 }
 
@@ -69,7 +123,7 @@ function aliasRecord({ address, holder }) {
   return { [t`Alias`]: address, [t`Account`]: holder?.address ?? null };
 }
 
-async function domainsScreen() {
+export async function domainsScreen() {
   /** @type {Page<Domain>} */
   const page = await getPage("/domains", PARTIAL);
   const list = table(page.items, page.partial ? "" : t`There are no domains yet.`, (domain) => ({
@@ -90,7 +144,8 @@ async function domainsScreen() {
 }
 
 /** @param {Domain} domain */
-async function aliasesTab({ name }) {
+async function aliasesTab(domain) {
+  const { name } = domain;
   /** @type {Page<HeldAddress>} */
   const page = await getPage(pathOf("domains", name, "aliases"));
   const list = table(
@@ -106,7 +161,7 @@ async function aliasesTab({ name }) {
   );
   const actions = [
     page.items.length > 0 && exportButton(`${name}-aliases`, pathOf("domains", name, "aliases"), {}, aliasRecord),
-    may("provision") && button(t`Add alias`, () => addAlias(name), "primary"),
+    mayAddTo(domain) && button(t`Add alias`, () => addAlias(name), "primary"),
   ];
   return card(t`Aliases`, actions, list, pager(page));
 }
@@ -132,9 +187,10 @@ async function removedAccountsTab({ name }) {
 async function usageTab(domain) {
   const quota = domain.default_quota;
   const edit = () =>
-    editQuota(t`Quota of new accounts in ${domain.name}`, quota, t`Leave a field empty for the site's default.`, (change) =>
-      call("PATCH", pathOf("domains", domain.name), { default_quota: change }),
-    );
+    editQuota(t`Quota of new accounts in ${domain.name}`, quota, t`Leave a field empty for the site's default.`, {
+      read: async () => (await get(pathOf("domains", domain.name))).default_quota,
+      save: (change) => call("PATCH", pathOf("domains", domain.name), { default_quota: change }),
+    });
   const usage = facts({
     [t`Accounts`]: gauge(domain.accounts, domain.accounts_max, formatCount),
     [t`Team addresses`]: formatCount(domain.teams),
@@ -152,7 +208,7 @@ async function usageTab(domain) {
 }
 
 /** @param {string} name */
-async function domainScreen(name) {
+export async function domainScreen(name) {
   /** @type {Domain} */
   const domain = await get(pathOf("domains", name));
   const tabs = await tabbed(pathOf("domains", domain.name), domain, {
@@ -165,7 +221,8 @@ async function domainScreen(name) {
   });
   return [
     breadcrumbs(),
-    titleBar(domain.name, domainState(domain), may("site") && !domain.alias_of && domainActions(domain)),
+    titleBar(domain.name, domainState(domain), may("site") && domainActions(domain)),
+    unfinishedNotice(domain),
     ...tabs,
   ];
 }

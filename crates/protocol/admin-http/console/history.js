@@ -1,5 +1,19 @@
 // What happened to an account.
 
+import { senderPart } from "./addresses.js";
+import { getPage } from "./api.js";
+import { box } from "./dom.js";
+import { choice, filterField, filterForm, periodFields, selectedPeriod } from "./fields.js";
+import { folderName, formatCount, formatSize, joined, moment, protocolName, toLocalTime, withProtocolNames } from "./format.js";
+import { rich, serverDetail, t } from "./language.js";
+import { aside, badge, errorNotice } from "./notices.js";
+import { isOwner, seesHeaders } from "./roles.js";
+import { accountPath, route } from "./route.js";
+import { filteredFolder } from "./space.js";
+import { card, pager, table } from "./ui.js";
+
+/** @import { Account, Actor, HistoryItem, HistoryPage } from "./types.js" */
+
 /** The kinds of items with their labels, by the choices of the filter. @type {Record<string, Record<string, string>>} */
 const HISTORY_GROUPS = {
   mail: {
@@ -91,7 +105,7 @@ function describeDetails(item) {
 }
 
 /** @param {HistoryItem} item */
-function historyCells(item) {
+export function historyCells(item) {
   // Each request of a portal is a login, so their number would only alarm the owner.
   const isRequests = item.kind === "login" && item.actor.protocol === "api";
   const kind = item.kind === "removed" && item.actor.party === "owner" ? "expunged" : item.kind;
@@ -109,11 +123,10 @@ function historyCells(item) {
 
 /** @param {Account} account */
 function historyFilter(account) {
-  const seesSenders = may("site") || (isOwner() && !account.temporary_password);
   return filterForm(
     choice(t`Show`, "show", HISTORY_FILTERS, route().query.show),
     filterField(t`Folder`, "mailbox"),
-    seesSenders && filterField(t`Sender`, "sender"),
+    seesHeaders(account) && filterField(t`Sender`, "sender"),
     !isOwner() && filterField(t`Transaction`, "transaction"),
     periodFields(),
   );
@@ -121,7 +134,8 @@ function historyFilter(account) {
 
 /** @param {Account} account */
 async function historyList(account) {
-  const { show, sender, transaction } = route().query;
+  const { query } = route();
+  const [show, sender, transaction] = [query.show, senderPart(query.sender), query.transaction?.trim()];
   const mailbox = await filteredFolder(account);
   const kind = Object.keys(HISTORY_GROUPS[show] ?? {}).join(",");
   /** @type {HistoryPage} */
@@ -135,6 +149,6 @@ async function historyList(account) {
 }
 
 /** @param {Account} account */
-async function historyTab(account) {
+export async function historyTab(account) {
   return card(t`History`, null, historyFilter(account), await historyList(account).catch(errorNotice));
 }

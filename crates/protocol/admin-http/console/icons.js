@@ -1,5 +1,7 @@
 // The icons: strokes on a grid of 24 by 24, in the colour of the text beside them.
 
+import { element } from "./dom.js";
+
 const ICONS = {
   alert: "M12 3.5 2.5 20h19zM12 10v4.5M12 17.2v.1",
   archive: "M3 5h18v4H3zM5 9v10h14V9M10 13h4",
@@ -27,7 +29,7 @@ const ICONS = {
 /** @typedef {keyof typeof ICONS} Icon */
 
 /** Screen readers skip it, so it needs a text beside it. @param {Icon} name */
-function icon(name) {
+export function icon(name) {
   const [picture, path] = ["svg", "path"].map((tag) => document.createElementNS("http://www.w3.org/2000/svg", tag));
   path.setAttribute("d", ICONS[name]);
   picture.setAttribute("viewBox", "0 0 24 24");
@@ -37,6 +39,6 @@ function icon(name) {
 }
 
 /** A label that a narrow screen reduces to its icon. @param {Icon} name @param {string} text */
-function terse(name, text) {
+export function terse(name, text) {
   return element("span", { class: "terse", title: text }, icon(name), element("span", {}, text));
 }

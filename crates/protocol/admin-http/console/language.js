@@ -1,11 +1,16 @@
 // Translates into the browser's language. Each file in languages/ maps English texts, and the reasons of errors, to one language.
 
+import { byId } from "./dom.js";
+import { readable } from "./idna.js";
+
+/** @import { Part } from "./dom.js" */
+
 /** @typedef {{page: Record<string, string>, server: Record<string, string>, errors: Record<string, string>}} Language */
 
 /** @type {Record<string, Language>} */
 const LANGUAGES = { en: { page: {}, server: {}, errors: {} }, ...JSON.parse(byId("languages").textContent) };
-const LOCALE = navigator.languages.find((tag) => Object.hasOwn(LANGUAGES, languageOf(tag))) ?? "en";
-const LANGUAGE = LANGUAGES[languageOf(LOCALE)];
+export const LOCALE = navigator.languages.find((tag) => Object.hasOwn(LANGUAGES, languageOf(tag))) ?? "en";
+export const LANGUAGE = LANGUAGES[languageOf(LOCALE)];
 const PLURALS = new Intl.PluralRules(LOCALE);
 /** The texts of the history and the inventory as patterns, the most specific first. */
 const SERVER_TEXTS = Object.entries(LANGUAGE.server)
@@ -24,15 +29,15 @@ function languageOf(tag) {
  * Translates a template whose values may be elements. In a language's file, they are {0}, {1} and so on.
  * @param {TemplateStringsArray} parts @param {Part[]} values @returns {Part[]}
  */
-function rich(parts, ...values) {
+export function rich(parts, ...values) {
   const english = parts.reduce((text, part, index) => `${text}{${index - 1}}${part}`);
   const pieces = (LANGUAGE.page[english] ?? english).split(/\{(\d)\}/);
   return pieces.map((piece, index) => (index % 2 ? values[Number(piece)] : piece));
 }
 
 /** Translates a text. @param {TemplateStringsArray} parts @param {(string | number | null | undefined)[]} values */
-function t(parts, ...values) {
-  return rich(parts, ...values.map(String)).join("");
+export function t(parts, ...values) {
+  return rich(parts, ...values.map((value) => readable(String(value)))).join("");
 }
 
 /**
@@ -40,18 +45,18 @@ function t(parts, ...values) {
  * the order zero, one, two, few, many, other; the last stands for the rest.
  * @param {number} count @param {string} forms
  */
-function counted(count, forms) {
+export function counted(count, forms) {
   const own = PLURALS.resolvedOptions().pluralCategories;
   const categories = /** @type {const} */ (["zero", "one", "two", "few", "many", "other"]).filter((name) => own.includes(name));
   const nouns = forms.split("|");
-  return `${formatCount(count)} ${nouns[categories.indexOf(PLURALS.select(count))] ?? nouns.at(-1)}`;
+  return `${count.toLocaleString(LOCALE)} ${nouns[categories.indexOf(PLURALS.select(count))] ?? nouns.at(-1)}`;
 }
 
 /**
  * Translates an error by its reason. Returns `null` if the language lacks that reason, or the server has not sent a value that it needs.
  * @param {string} english @param {string?} reason @param {string[]} values
  */
-function errorText(english, reason, values) {
+export function errorText(english, reason, values) {
   if (LANGUAGE === LANGUAGES.en) return english;
   const pieces = LANGUAGE.errors[reason ?? ""]
     ?.split(/\{(\d)\}/)
@@ -67,7 +72,7 @@ function serverText(text) {
 }
 
 /** Translates the detail of a history item or of the inventory, which may be a list. Names stay as they are. @param {string?} text */
-function serverDetail(text) {
+export function serverDetail(text) {
   if (!text) return null;
   const phrases = Object.hasOwn(LANGUAGE.server, text) ? [text] : text.split(", ");
   return phrases.map((phrase) => serverText(phrase) ?? phrase).join(", ");

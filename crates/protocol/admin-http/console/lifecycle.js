@@ -1,14 +1,30 @@
 // Creates, renames, suspends, removes and restores accounts.
 
+import { bareAddress, comparable, completed, domainOf, inDomain } from "./addresses.js";
+import { call } from "./api.js";
+import { button, copyable, rowButton, tell } from "./dialogs.js";
+import { field } from "./fields.js";
+import { ask, idempotencyKeys, unlessMade } from "./forms.js";
+import { counted, t } from "./language.js";
+import { paragraph } from "./notices.js";
+import { handOver, suggestedPassword } from "./passwords.js";
+import { may } from "./roles.js";
+import { accountPath, pathOf, route, setLocation } from "./route.js";
+import { card } from "./ui.js";
+
+/** @import { Account } from "./types.js" */
+
 /** @param {string} domain */
-function addAccount(domain) {
+export function addAccount(domain) {
+  const keyOf = idempotencyKeys();
   ask({
     title: t`Add an account to ${domain}`,
     fields: [field(t`Address`, "address", {}, t`Such as anna, or anna@${domain}.`), suggestedPassword()],
     verb: t`Add`,
     action: async ({ address, password }) => {
+      const body = { address: inDomain(address, domain), password };
       /** @type {Account} */
-      const account = await call("POST", "/accounts", { address: inDomain(address, domain), password });
+      const account = await call("POST", "/accounts", body, keyOf(body));
       setLocation(accountPath(account));
       tell(t`Added ${account.address}`, handOver(password));
     },
@@ -23,8 +39,9 @@ function renameAccount(account) {
     fields: field(t`New address`, "address", { value: account.address }),
     verb: t`Rename`,
     isDestructive: true,
-    action: async ({ address }) => {
-      await call("POST", accountPath(account, "rename"), { address: inDomain(address, domainOf(account.address)) });
+    action: async (values) => {
+      const address = completed(values.address, domainOf(account.address));
+      await call("POST", accountPath(account, "rename"), { address });
       // A link may have named the account by its old address.
       setLocation(accountPath(account, route().tab));
     },
@@ -48,7 +65,7 @@ function suspendAccount(account) {
 function resumeAccount(account) {
   ask({
     title: t`Resume ${account.address}?`,
-    text: account.suspended_by_domain ? t`The suspension of its domain stays.` : t`If it was stolen, secure it first.`,
+    text: t`If it was stolen, secure it first.`,
     verb: t`Resume`,
     action: () => call("POST", accountPath(account, "resume")),
     done: t`Resumed ${account.address}.`,
@@ -72,7 +89,7 @@ function removeAccount(account) {
 }
 
 /** @param {{id: string, address: string}} account */
-function restoreAccountButton(account) {
+export function restoreAccountButton(account) {
   const restore = () =>
     ask({
       title: t`Restore ${account.address}?`,
@@ -85,7 +102,7 @@ function restoreAccountButton(account) {
 }
 
 /** @param {{id: string, address: string}} account */
-function purgeAccountButton(account) {
+export function purgeAccountButton(account) {
   const { address } = account;
   const purge = () =>
     ask({
@@ -94,9 +111,9 @@ function purgeAccountButton(account) {
       fields: field(t`Type its address to confirm`, "address"),
       verb: t`Erase`,
       isDestructive: true,
-      action: async (typed) => {
-        if (typed.address.trim().toLowerCase() !== address) throw new Error(t`That is not ${address}.`);
-        await call("POST", accountPath(account, "purge"));
+      action: async (typed, isRepeat) => {
+        if (comparable(bareAddress(typed.address)) !== comparable(address)) throw new Error(t`That is not ${address}.`);
+        await unlessMade(isRepeat, ({ status }) => status === 404, call("POST", accountPath(account, "purge")));
         setLocation(domainOf(address) ? pathOf("domains", domainOf(address), "removed-accounts") : "/domains");
       },
       done: t`Erased ${address}.`,
@@ -115,13 +132,12 @@ function showExport({ id, address }) {
 }
 
 /** @param {Account} account */
-function lifecycleCard(account) {
+export function lifecycleCard(account) {
   return card(t`Manage the account`, [
     button(t`Export`, () => showExport(account)),
     button(t`Rename`, () => renameAccount(account)),
-    account.state === "active"
-      ? button(t`Suspend`, () => suspendAccount(account), "problem")
-      : button(t`Resume`, () => resumeAccount(account)),
+    account.state === "active" && button(t`Suspend`, () => suspendAccount(account), "problem"),
+    account.state === "suspended" && !account.suspended_by_domain && button(t`Resume`, () => resumeAccount(account)),
     button(t`Remove account`, () => removeAccount(account), "problem"),
   ]);
 }

@@ -1,5 +1,23 @@
 // The ordered lists of a domain's accounts, and the export of any list.
 
+import { ACCOUNT_STATES, accountState } from "./account.js";
+import { bareAddress } from "./addresses.js";
+import { get, getPage, PARTIAL } from "./api.js";
+import { button } from "./dialogs.js";
+import { box, element } from "./dom.js";
+import { choice, filterField, filterForm } from "./fields.js";
+import { day, formatAge, formatCount, formatSize } from "./format.js";
+import { counted, LOCALE, t } from "./language.js";
+import { addAccount } from "./lifecycle.js";
+import { addSharedAccount } from "./members.js";
+import { hint, notice, partialNotice } from "./notices.js";
+import { mayAddTo } from "./roles.js";
+import { accountPath, pathOf, route, withQuery } from "./route.js";
+import { card, gauge, link, pager, table, tile } from "./ui.js";
+
+/** @import { Query } from "./route.js" */
+/** @import { Account, Domain, Page, Summary } from "./types.js" */
+
 const ORDERS = {
   address: t`All, from A to Z`,
   fullest: t`Fullest`,
@@ -23,7 +41,7 @@ function csvCell(value) {
  * @template T @param {string} name @param {string} path @param {Query} query
  * @param {(item: T) => Record<string, string | number | null>} cellsOf
  */
-function exportButton(name, path, query, cellsOf) {
+export function exportButton(name, path, query, cellsOf) {
   return button(t`Export CSV`, async () => {
     // Where the comma is the decimal mark, spreadsheets expect semicolons.
     const separator = (0.5).toLocaleString(LOCALE).includes(",") ? ";" : ",";
@@ -47,7 +65,7 @@ function exportButton(name, path, query, cellsOf) {
 }
 
 /** Returns `null` while the server is still making a list. @template T @param {Promise<T>} request */
-function unlessPending(request) {
+export function unlessPending(request) {
   return request.catch((error) => (error.code === "not_ready" ? null : Promise.reject(error)));
 }
 
@@ -69,7 +87,7 @@ function isCutShort(summary, order) {
 }
 
 /** @param {Account} account */
-function accountCells(account) {
+export function accountCells(account) {
   return {
     [t`Address`]: link(accountPath(account), account.address),
     [t`State`]: accountState(account),
@@ -94,12 +112,15 @@ function accountRecord({ address, state, usage, quota, last_login, created }) {
 /** Returns the order that the location selects. A beginning is always looked up among all accounts. */
 function selectedOrder() {
   const { order, prefix } = route().query;
-  const beginning = prefix?.trim().replace(/@.*/, "");
+  const beginning = bareAddress(prefix ?? "").replace(/@.*/, "");
   return !beginning && Object.hasOwn(ORDERS, order) ? { order } : { order: "address", prefix: beginning };
 }
 
 /** @param {Domain} domain */
-async function accountsTab({ name, accounts }) {
+export async function accountsTab(domain) {
+  const { name, accounts } = domain;
+  const isFull = accounts >= (domain.accounts_max ?? Infinity);
+  const mayAdd = mayAddTo(domain) && !isFull;
   const path = pathOf("domains", name, "accounts");
   const selected = selectedOrder();
   const isRanked = selected.order !== "address";
@@ -116,12 +137,13 @@ async function accountsTab({ name, accounts }) {
   const ifEmpty = isRanked && accounts > SMALL_DOMAIN_MAX ? t`The last scan found no such account.` : t`No account matches.`;
   const actions = [
     Boolean(page?.items.length) && exportButton(file, path, ordered ? selected : {}, accountRecord),
-    may("provision") && button(t`Add shared account`, () => addSharedAccount(name)),
-    may("provision") && button(t`Add account`, () => addAccount(name), "primary"),
+    mayAdd && button(t`Add shared account`, () => addSharedAccount(name)),
+    mayAdd && button(t`Add account`, () => addAccount(name), "primary"),
   ];
   return card(
     t`Accounts`,
     actions,
+    isFull && hint(t`The domain has as many accounts as it may have.`),
     accounts > 0 && filter,
     !ordered && !isRanked && notice("", t`The accounts are still being sorted. To find one, enter its whole address above.`),
     isRanked && summaryAge(summary, accounts),
@@ -134,7 +156,7 @@ async function accountsTab({ name, accounts }) {
 }
 
 /** @param {Domain} domain */
-async function summaryTiles({ name, accounts }) {
+export async function summaryTiles({ name, accounts }) {
   const summary = await getSummary(name);
   const ranked = (/** @type {number} */ count, /** @type {string} */ order) =>
     link(withQuery(pathOf("domains", name, "accounts"), { order }), formatCount(count));
@@ -151,7 +173,7 @@ async function summaryTiles({ name, accounts }) {
 }
 
 /** Sorts a list that the server gives in no order, if it fits on one page. @template T @param {Page<T>} page @param {(item: T) => string} nameOf */
-function sortedIfWhole(page, nameOf) {
+export function sortedIfWhole(page, nameOf) {
   const isWhole = !page.next && !route().query.after;
   return isWhole ? page.items.toSorted((one, other) => nameOf(one).localeCompare(nameOf(other), LOCALE)) : page.items;
 }

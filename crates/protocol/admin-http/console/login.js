@@ -1,19 +1,30 @@
 // The screen on which staff and users log in.
 
-/** The location chooses the form, so that a link still leads to its screen after the login. */
-function wantsOwnAccount() {
-  return SITE.selfService && ["", "me"].includes(route().kind);
-}
+import { bareAddress } from "./addresses.js";
+import { button, whileBusy } from "./dialogs.js";
+import { box, element, fill } from "./dom.js";
+import { field, onSubmit } from "./fields.js";
+import { basic } from "./http.js";
+import { t } from "./language.js";
+import { aside, errorNotice, PATIENCE_MS } from "./notices.js";
+import { visitProvider } from "./oidc.js";
+import { current } from "./roles.js";
+import { render, route, wantsOwnAccount } from "./route.js";
+import { BASE_URL, SITE } from "./site.js";
+import { logIn } from "./ticket.js";
+import { heading, tabBar } from "./ui.js";
+
+/** @import { Values } from "./fields.js" */
 
 /** @param {Values} values */
-function authorizationOf({ address, password, token }) {
-  if (token === undefined) return basic(address.trim(), password);
+export function authorizationOf({ address, password, token }) {
+  if (token === undefined) return basic(address.includes("@") ? bareAddress(address) : address.trim(), password);
   if (!/^[!-~]+$/.test(token.trim())) throw new Error(t`That is not an API token. Paste it again, without other text.`);
   return `Bearer ${token.trim()}`;
 }
 
 /** Only the demo takes a token from a link. Elsewhere, a stranger's link could replace somebody's login. */
-async function followDemoLink() {
+export async function followDemoLink() {
   const { path, query } = route();
   if (!query.token) return;
   history.replaceState(null, "", `#${path}`);
@@ -39,7 +50,7 @@ async function offersStaffLogin() {
   return probe.then(({ status }) => ![403, 404].includes(status)).catch(() => true);
 }
 
-async function loginScreen() {
+export async function loginScreen() {
   const hasTabs = SITE.selfService && (!wantsOwnAccount() || (await offersStaffLogin()));
   const { provider } = SITE;
   const failure = box("", Boolean(current.failure) && errorNotice(current.failure));

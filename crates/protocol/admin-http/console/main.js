@@ -1,26 +1,32 @@
-// Shows the screen that the location names: #/KIND/NAME/TAB?QUERY, or #/me/TASK?QUERY.
+// Starts the console, and shows the screen that the location names.
 
-const PATIENCE_MS = 2000;
-const HOME_REFRESH_MS = 30_000;
+import { accountScreen } from "./account.js";
+import { siteRemovalScreen } from "./campaigns.js";
+import { clusterScreen, keepClusterCurrent } from "./cluster_watch.js";
+import { followOtherTabs, signOnForOpener } from "./confirmation.js";
+import { button, closeDialogs, focusLike, tell } from "./dialogs.js";
+import { byId, element, fill } from "./dom.js";
+import { domainScreen, domainsScreen } from "./domain.js";
+import { joined } from "./format.js";
+import { terse } from "./icons.js";
+import { LOCALE, t } from "./language.js";
+import { followDemoLink, loginScreen } from "./login.js";
+import { aside, errorNotice, PATIENCE_MS, paragraph, waitingNotice } from "./notices.js";
+import { returnFromProvider } from "./oidc.js";
+import { current, isOwner, isSiteStaff, may } from "./roles.js";
+import { render, route, setRenderer, wantsOwnAccount } from "./route.js";
+import { foundScreen, searchForm, searchScreen } from "./search.js";
+import { SITE } from "./site.js";
+import { teamScreen } from "./teams.js";
+import { logOut, resumeLogin } from "./ticket.js";
+import { roleName, tokensScreen } from "./tokens.js";
+import { helpLink, link, titleBar } from "./ui.js";
+import { userScreen } from "./user.js";
+
+/** @import { Content } from "./dom.js" */
+
 const PRODUCT = "Facteur";
 let latestRender = 0;
-
-function route() {
-  const [path, search] = location.hash.slice(1).split("?");
-  const [, kind = "", name = "", tab = ""] = path.split("/");
-  return { path, kind, name, tab, query: Object.fromEntries(new URLSearchParams(search)) };
-}
-
-/** Chooses what the next `render` shows. @param {string} path */
-function setLocation(path) {
-  if (location.hash !== `#${path}`) history.pushState(null, "", `#${path}`);
-}
-
-/** @param {string} path */
-function go(path) {
-  setLocation(path);
-  render();
-}
 
 /** A user who follows a link for staff is asked to log in as staff, and the other way round. */
 function isLoggedInHere() {
@@ -47,9 +53,9 @@ async function chosenScreen() {
     case "teams":
       return teamScreen(name);
     case "find":
-      return name.includes("@") ? addressScreen(name) : nameScreen(name);
+      return foundScreen(name);
     default:
-      if (currentSection() === "/cluster") return homeScreen();
+      if (currentSection() === "/cluster") return clusterScreen();
       return currentSection() === "/find" ? searchScreen() : domainsScreen();
   }
 }
@@ -61,18 +67,6 @@ function currentSection() {
   if (["domains", "accounts", "teams"].includes(kind)) return "/domains";
   if (current.login?.role === "help-desk") return "/find";
   return isSiteStaff() ? "/cluster" : "/domains";
-}
-
-/** Keeps the page of the cluster current, without moving the focus or dimming it. */
-async function refreshHome() {
-  const number = latestRender;
-  const isIdle = () =>
-    number === latestRender && !document.querySelector("dialog, main[aria-busy=true], main :is(a, button):focus");
-  if (document.hidden || !isLoggedInHere() || isOwner() || currentSection() !== "/cluster" || !isIdle()) return;
-  current.refreshes += 1;
-  const content = await homeScreen().catch((error) => [titleBar(t`Cluster`, null), errorNotice(error)]);
-  current.refreshes -= 1;
-  if (isIdle() && getSelection()?.isCollapsed !== false) fill(byId("screen"), content);
 }
 
 /** Replaces the screen. On the same subject, the focus stays on the control with the same text. @param {Content} content */
@@ -92,21 +86,10 @@ function showScreen(content) {
   else main.querySelector("input")?.focus();
 }
 
-/** Focuses the successor of a control of the previous screen, or else the heading. @param {Element?} old */
-function focusLike(old) {
-  const main = byId("screen");
-  const controls = /** @type {NodeListOf<HTMLElement>} */ (main.querySelectorAll("button, .tabs a"));
-  (Array.from(controls).find((control) => control.textContent === old?.textContent) ?? main.querySelector("h1"))?.focus();
-}
-
-function showWaiting() {
-  fill(byId("waiting"), notice("warning", t`Still waiting for the server. This can take half a minute.`));
-}
-
-async function render() {
+async function renderLocation() {
   const number = ++latestRender;
   byId("screen").ariaBusy = "true";
-  const waiting = setTimeout(() => number === latestRender && showWaiting(), PATIENCE_MS);
+  const waiting = setTimeout(() => number === latestRender && fill(byId("waiting"), waitingNotice()), PATIENCE_MS);
   const content = await chosenScreen().catch((error) => [titleBar(t`This page cannot be shown`, null), errorNotice(error)]);
   clearTimeout(waiting);
   // A slow response must not replace a later screen.
@@ -152,6 +135,7 @@ function showBanner() {
 }
 
 async function start() {
+  setRenderer(renderLocation);
   document.documentElement.lang = LOCALE;
   if (SITE.logo) document.querySelector("link[rel=icon]")?.setAttribute("href", SITE.logo);
   showBanner();
@@ -167,7 +151,7 @@ async function start() {
     render();
   });
   followOtherTabs();
-  setInterval(refreshHome, HOME_REFRESH_MS);
+  keepClusterCurrent();
   await render();
 }
 

@@ -1,12 +1,20 @@
 // OpenID Connect: the authorization code flow with PKCE (RFC 7636).
 
+import { base64, DAY_MS, randomCode } from "./format.js";
+import { send } from "./http.js";
+import { t } from "./language.js";
+import { Problem } from "./problems.js";
+import { BASE_URL } from "./site.js";
+import { MUST_AUTHENTICATE, requireAuthentication } from "./stored_ticket.js";
+import { logIn } from "./ticket.js";
+
+/** @import { Provider } from "./site.js" */
+
 /** @typedef {{state: string, nonce: string, verifier: string, hash: string}} PendingLogin */
 
 /** A key in `sessionStorage`, which outlasts the visit to the provider. It never holds a token. */
 const PENDING_LOGIN = "facteur.pending-login";
-/** A key in `localStorage`, so that a logout holds for new tabs too. */
-const MUST_AUTHENTICATE = "facteur.must-authenticate";
-const REDIRECT_URI = `${BASE_URL}/console`;
+export const REDIRECT_URI = `${BASE_URL}/console`;
 
 /** @param {string} url @param {RequestInit} [request] */
 async function askProvider(url, request) {
@@ -26,11 +34,6 @@ function providerRefusal(reason) {
   return new Error(t`Single sign-on failed: ${reason}. Try again, or tell your administrator.`);
 }
 
-/** Makes the provider ask for credentials next time, although it has a session. */
-function requireAuthentication() {
-  if (SITE.provider) localStorage.setItem(MUST_AUTHENTICATE, "true");
-}
-
 /** Returns the endpoints that the server has read. If it cannot reach the provider, the browser may. @param {Provider} provider */
 async function endpointsOf({ issuer, hasSecret, authorizationEndpoint, tokenEndpoint }) {
   if (authorizationEndpoint && tokenEndpoint) return { authorization: authorizationEndpoint, token: tokenEndpoint };
@@ -42,7 +45,7 @@ async function endpointsOf({ issuer, hasSecret, authorizationEndpoint, tokenEndp
 }
 
 /** @param {Provider} provider */
-async function visitProvider(provider) {
+export async function visitProvider(provider) {
   /** @type {PendingLogin} */
   const pending = {
     state: randomCode(8),
@@ -110,7 +113,7 @@ function nonceOf(token) {
 }
 
 /** @param {Provider} provider @param {URLSearchParams} response */
-async function returnFromProvider(provider, response) {
+export async function returnFromProvider(provider, response) {
   const token = await redeemCode(provider, response);
   try {
     await logIn(`Bearer ${token}`, { isSignOn: true });

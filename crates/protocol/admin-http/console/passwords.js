@@ -1,7 +1,21 @@
 // Passwords and app passwords, and securing a stolen account.
 
+import { call, get } from "./api.js";
+import { button, copyable, rowButton, tell } from "./dialogs.js";
+import { checkbox, field } from "./fields.js";
+import { day, PROTOCOLS, protocolName, randomCode } from "./format.js";
+import { ask, askToDelete, deleteOnce, unlessMade } from "./forms.js";
+import { inventoryList, knownInventory, scheduledNotice } from "./inventory.js";
+import { t } from "./language.js";
+import { hint, notice, paragraph } from "./notices.js";
+import { mayOrOwns, temporaryPasswordObstacle } from "./roles.js";
+import { accountPath } from "./route.js";
+import { ACTION, card, table } from "./ui.js";
+
+/** @import { Account, AppPassword, Inventory, Page } from "./types.js" */
+
 /** Says where the password is, unless it is here. @param {Account} account */
-function passwordElsewhere(account) {
+export function passwordElsewhere(account) {
   const inventory = knownInventory(account);
   if (account.from_source) return t`Held by the site's directory; change it there`;
   if (inventory?.external_password) return t`Held by the old server; change it there`;
@@ -9,7 +23,7 @@ function passwordElsewhere(account) {
 }
 
 /** Returns what to do before securing an account that gets no new password here. @param {Inventory} inventory */
-function securingElsewhere({ external_password, no_password }) {
+export function securingElsewhere({ external_password, no_password }) {
   if (external_password)
     return notice("warning", t`Another system holds the password. Change it there first, or the intruder can log in again.`);
   return (
@@ -21,32 +35,33 @@ function securingElsewhere({ external_password, no_password }) {
   );
 }
 
-function suggestedPassword() {
+export function suggestedPassword() {
   return field(t`New password`, "password", { value: randomCode(4) }, t`This one is random. You can type another.`);
 }
 
 /** @param {string} password */
-function handOver(password) {
+export function handOver(password) {
   return [paragraph(t`Give this password to the owner, and ask them to change it. It is not shown again.`), copyable(password)];
 }
 
 /** @param {Account} account */
-function resetPassword(account) {
+export function resetPassword(account) {
   ask({
     title: t`Reset the password of ${account.address}?`,
     text: t`The old password stops working, and sessions end. App passwords, forwards and filters stay: if the account was stolen, secure it instead.`,
     fields: [scheduledNotice(account), suggestedPassword()],
     verb: t`Reset password`,
     isDestructive: true,
-    action: async ({ password }) => {
-      await call("PUT", accountPath(account, "password"), { password });
+    action: async ({ password }, isRepeat) => {
+      const request = call("PUT", accountPath(account, "password"), { password });
+      await unlessMade(isRepeat, ({ reason }) => reason === "same_password", request);
       tell(t`${account.address} has a new password`, handOver(password));
     },
   });
 }
 
 /** @param {Inventory} disabled */
-function disabledList(disabled) {
+export function disabledList(disabled) {
   if (!disabled.items.length) return [];
   return [
     paragraph(t`These were disabled. The history names them too, so that the owner can put back what was theirs.`),
@@ -55,7 +70,7 @@ function disabledList(disabled) {
 }
 
 /** @param {Account} account */
-async function secureAccount(account) {
+export async function secureAccount(account) {
   /** @type {Inventory} */
   const inventory = await get(accountPath(account, "inventory"));
   ask({
@@ -72,17 +87,21 @@ async function secureAccount(account) {
   });
 }
 
-/** @param {Account} account */
-function addAppPassword(account) {
+/** @param {Account} account @param {AppPassword[]} existing */
+function addAppPassword(account, existing) {
   const choices = Object.entries(PROTOCOLS).map(([name, label]) => checkbox(label, name, ["imap", "submission"].includes(name)));
   ask({
     title: t`Add an app password for ${account.address}`,
     fields: [field(t`Name`, "name", {}, t`The device or program that will use it.`), ...choices],
     verb: t`Add`,
-    action: async (values) => {
+    action: async (values, isRepeat) => {
       const protocols = Object.keys(PROTOCOLS).filter((name) => values[name]);
       if (!protocols.length) throw new Error(t`Tick at least one protocol.`);
-      const { name, password } = await call("POST", accountPath(account, "app-passwords"), { name: values.name, protocols });
+      const name = values.name.trim();
+      // The first attempt may have made one whose password nobody has seen.
+      if (isRepeat && !existing.some((one) => one.name === name))
+        await deleteOnce(accountPath(account, "app-passwords", name), true);
+      const { password } = await call("POST", accountPath(account, "app-passwords"), { name, protocols });
       tell(
         t`App password for ${name}`,
         paragraph(t`Enter it in the mail program now. It is not shown again.`),
@@ -105,7 +124,7 @@ function revokeAppPassword(account, name) {
 }
 
 /** @param {Account} account */
-async function appPasswordsCard(account) {
+export async function appPasswordsCard(account) {
   /** @type {Page<AppPassword>} */
   const { items } = await get(accountPath(account, "app-passwords"));
   const list = table(
@@ -119,5 +138,7 @@ async function appPasswordsCard(account) {
       [ACTION]: mayOrOwns("support") && rowButton(t`Revoke`, name, () => revokeAppPassword(account, name)),
     }),
   );
-  return card(t`App passwords`, mayOrOwns("provision") && button(t`Add app password`, () => addAppPassword(account)), list);
+  const obstacle = temporaryPasswordObstacle(account);
+  const add = mayOrOwns("provision") && !obstacle && button(t`Add app password`, () => addAppPassword(account, items));
+  return card(t`App passwords`, add, list, obstacle && hint(obstacle));
 }

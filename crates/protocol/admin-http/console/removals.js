@@ -1,5 +1,21 @@
 // Counts and removes mail in an account, a domain or the whole site, and lists recent removals to undo.
 
+import { call, get, patiently } from "./api.js";
+import { button, rowButton, tell } from "./dialogs.js";
+import { element, fill } from "./dom.js";
+import { field, input } from "./fields.js";
+import { capitalised, DAY_MS, formatCount, formatSize, moment, randomCode, sumOf } from "./format.js";
+import { ask } from "./forms.js";
+import { counted, t } from "./language.js";
+import { aside, badge, hint, notice } from "./notices.js";
+import { causeOf } from "./problems.js";
+import { current, isOwner } from "./roles.js";
+import { accountPath, withQuery } from "./route.js";
+import { BASE_URL } from "./site.js";
+import { ACTION, card, table } from "./ui.js";
+
+/** @import { Account, HistoryPage, Sender, Totals } from "./types.js" */
+
 /** @typedef {{name: string, path: string}} Scope An account, a domain, or the whole site. */
 /** @typedef {{id: string, time: string, messages: number?, scope: Scope, by?: string}} RecentRemoval Without a number, it was interrupted. */
 /** @typedef {{after: string?, totals: Totals}} CountedPage */
@@ -13,10 +29,10 @@ const SITE_PAGE_ACCOUNTS = "500";
 const REMOVALS_KEY = `facteur.removals ${BASE_URL}`;
 const REMOVALS_KEPT_MAX = 20;
 const REMOVALS_KEPT_MS = 30 * DAY_MS;
-const SITE_SCOPE = { name: t`all domains`, path: "/site" };
+export const SITE_SCOPE = { name: t`all domains`, path: "/site" };
 
 /** @param {Account} account @returns {Scope} */
-function accountScope(account) {
+export function accountScope(account) {
   return { name: account.address, path: accountPath(account) };
 }
 
@@ -34,7 +50,7 @@ function addPage(sum, page) {
   // A sender that one page has left out may lack some of its messages, so the sum must leave it out too.
   const last = [sum, page].flatMap(({ senders }) => (senders.length >= SENDERS_MAX ? senders.slice(-1) : []));
   const all = [...sum.senders, ...page.senders].filter((one) => last.every((end) => byAddress(one, end) <= 0));
-  sum.senders = Array.from(grouped(all, ({ address }) => address).values(), mergedSender).sort(byAddress);
+  sum.senders = Array.from(Map.groupBy(all, ({ address }) => address).values(), mergedSender).sort(byAddress);
   sum.senders.splice(SENDERS_MAX);
 }
 
@@ -47,7 +63,7 @@ function byAddress(one, other) {
 
 /** @param {Sender[]} parts @returns {Sender} */
 function mergedSender(parts) {
-  const subjects = grouped(
+  const subjects = Map.groupBy(
     parts.flatMap((part) => part.subjects),
     (subject) => subject.replace(/\p{N}/gu, ""),
   );
@@ -60,7 +76,7 @@ function mergedSender(parts) {
 }
 
 /** @param {Scope} scope @param {"remove" | "undo"} verb @param {string?} after @param {object} body @returns {Promise<Totals>} */
-function requestPage({ path }, verb, after, body) {
+export function requestPage({ path }, verb, after, body) {
   const limit = path === SITE_SCOPE.path ? SITE_PAGE_ACCOUNTS : null;
   return patiently(() => call("POST", withQuery(`${path}/mail/${verb}`, { after, limit }), body));
 }
@@ -91,7 +107,7 @@ async function walk(scope, verb, bodyAfter, progress) {
 }
 
 /** All pages end at the server's time of the first. @param {Scope} scope @param {object} selection @param {Element} [progress] */
-function countMail(scope, selection, progress) {
+export function countMail(scope, selection, progress) {
   return walk(scope, "remove", (sum) => ({ ...selection, before: sum?.before, evict: isOneAccount(scope) }), progress);
 }
 
@@ -109,7 +125,7 @@ async function checkStillSkipped(scope, { after, totals, selection }) {
 }
 
 /** @param {Scope} scope @param {RemovalPart[]} parts At least one. @param {Element} [progress] */
-async function removeMail(scope, parts, progress) {
+export async function removeMail(scope, parts, progress) {
   const removal = {
     id: `removal-${randomCode(2)}`,
     time: new Date().toISOString(),
@@ -144,7 +160,7 @@ async function removeMail(scope, parts, progress) {
 }
 
 /** Asks for consent to what no undo brings back. @param {Totals} found */
-function evictionConsent({ evicted_bytes, evicted_messages }) {
+export function evictionConsent({ evicted_bytes, evicted_messages }) {
   const evicted = evicted_bytes
     ? formatSize(evicted_bytes)
     : evicted_messages > 0 && counted(evicted_messages, t`message|messages`);
@@ -162,18 +178,18 @@ function evictionConsent({ evicted_bytes, evicted_messages }) {
   };
 }
 
-function progressLine() {
+export function progressLine() {
   return element("p", { role: "status" });
 }
 
 /** @param {Totals} totals */
-function failureList({ failures }) {
+export function failureList({ failures }) {
   if (!failures.length) return [];
   return [
     notice("warning", t`Some accounts were skipped. Repeat this when the cause is gone.`),
     table(failures.slice(0, FAILURES_SHOWN_MAX), "", ({ account, reason, code, values }) => ({
       [t`Account`]: account ?? t`Several accounts`,
-      [t`Cause`]: errorText(reason, code, values ?? []) ?? reason,
+      [t`Cause`]: capitalised(causeOf({ code: "skipped", reason: code ?? undefined, values, detail: reason })),
     })),
     failures.length > FAILURES_SHOWN_MAX && hint(t`And ${formatCount(failures.length - FAILURES_SHOWN_MAX)} more.`),
   ];
@@ -206,7 +222,7 @@ async function recordedRemovals(scope) {
   const since = new Date(Date.now() - REMOVALS_KEPT_MS).toISOString();
   /** @type {HistoryPage} */
   const { items } = await get(`${scope.path}/history`, { kind: "removed,restored", since });
-  return Array.from(grouped(items, ({ detail }) => detail ?? "")).flatMap(([id, events]) => {
+  return Array.from(Map.groupBy(items, ({ detail }) => detail ?? "")).flatMap(([id, events]) => {
     const undo = events.findIndex(({ kind }) => kind === "restored");
     const removed = undo < 0 ? events : events.slice(0, undo);
     return id && removed.length ? { id, time: removed[0].until, messages: sumOf(removed, ({ count }) => count), scope } : [];
@@ -214,7 +230,7 @@ async function recordedRemovals(scope) {
 }
 
 /** The server knows an account's removals, and only the browser those of a domain or the site. @param {Scope} scope */
-async function recentRemovalsCard(scope) {
+export async function recentRemovalsCard(scope) {
   const isHere = (/** @type {RecentRemoval} */ one) => scope === SITE_SCOPE || one.scope.path === scope.path;
   const kept = keptRemovals().filter((one) => one.by === current.login?.name && isHere(one));
   const removals = isOneAccount(scope) ? await recordedRemovals(scope).catch(() => kept) : kept;

@@ -1,10 +1,31 @@
 // Finds an account or team by any of its addresses, accounts by a part of theirs, and domains by their beginning.
 
+import { accountScreen } from "./account.js";
+import { addressesExcept, bareAddress, domainOf, searchKey, searchWords, untypeset } from "./addresses.js";
+import { get, getOptional, getVisible, PARTIAL, patiently } from "./api.js";
+import { element, present } from "./dom.js";
+import { domainScreen } from "./domain.js";
+import { input, onSubmit } from "./fields.js";
+import { terse } from "./icons.js";
+import { LOCALE, rich, t } from "./language.js";
+import { purgeAccountButton, restoreAccountButton } from "./lifecycle.js";
+import { accountCells, unlessPending } from "./lists.js";
+import { badge, hint, notice, PATIENCE_MS, paragraph, partialNotice } from "./notices.js";
+import { current, isSiteStaff } from "./roles.js";
+import { accountPath, go, holderPath, pathOf, withQuery } from "./route.js";
+import { teamScreen } from "./teams.js";
+import { breadcrumbs, card, heading, link, table, titleBar } from "./ui.js";
+
+/** @import { Content } from "./dom.js" */
+/** @import { Query } from "./route.js" */
+/** @import { Account, Domain, HeldAddress, Page } from "./types.js" */
+
 /** A search without a domain looks into this many of the largest, and shows this many accounts of each. */
 const SEARCHED_DOMAINS_MAX = 30;
 const FOUND_MAX = 20;
+const REMOVED_SEARCHED_MAX = "1000";
 
-function searchForm() {
+export function searchForm() {
   const label = t`Name, address or domain`;
   const text = input({
     type: "search",
@@ -14,8 +35,7 @@ function searchForm() {
     "aria-label": label,
   });
   return onSubmit(element("form", { role: "search" }, text, element("button", {}, terse("search", t`Find`))), () => {
-    // Requests often have the form "Anna <anna@example.org>".
-    const wanted = (text.value.match(/<([^<>]+@[^<>]+)>\s*$/)?.[1] ?? text.value).trim().replace(/^@|@$/g, "");
+    const wanted = text.value.trim();
     text.value = "";
     go(pathOf("find", wanted));
   });
@@ -24,11 +44,6 @@ function searchForm() {
 /** Replaces the search in the browser's history, so that Back does not repeat it. @param {string} hash @param {string} path */
 function arriveAt(hash, path) {
   if (location.hash === hash) history.replaceState(null, "", `#${path}`);
-}
-
-/** Returns `null` unless the caller may see something under this name. @param {string} path */
-function getVisible(path) {
-  return get(path).catch((error) => ([403, 404, 422].includes(error.status) ? null : Promise.reject(error)));
 }
 
 /** Like `getVisible`, for one of many lookups: gives `undefined` instead of waiting for an unavailable group. @param {string} path */
@@ -73,14 +88,10 @@ async function accountsContaining(domain, contains) {
 
 /** Lists the accounts of a domain that have the words of a name, such as anne.martin for "Anne Martin". @param {string} domain @param {string} name */
 async function accountsLike(domain, name) {
-  const words = name
-    .normalize("NFD")
-    .replace(/\p{M}/gu, "")
-    .split(/[\s,]+/, 8)
-    .filter(Boolean);
+  const words = searchWords(name);
   const page = words.length ? await accountsContaining(domain, words.join(" ")) : null;
-  if (page && !page.next && words.join(" ") === name) return { accounts: page.items, note: null, partial: page.partial };
-  // The beginning also finds an address with accents.
+  if (page && !page.next) return { accounts: page.items, note: null, partial: page.partial };
+  // The best matches may be beyond the end of that list.
   const beginning = await accountsBeginning(domain, name.replace(/\s+/g, "."));
   const others = (page?.items ?? []).filter(({ id }) => !beginning.accounts.some((known) => known.id === id));
   const cut = page?.next && hint(t`More addresses may match in ${domain}. Type more of the name.`);
@@ -88,6 +99,20 @@ async function accountsLike(domain, name) {
     accounts: [...beginning.accounts, ...others],
     note: beginning.note || cut,
     partial: beginning.partial || page?.partial,
+  };
+}
+
+/** Lists the removed accounts of a domain that have the words of a name. No index has them. @param {string} domain @param {string} name */
+async function removedLike(domain, name) {
+  const path = pathOf("domains", domain, "removed-accounts");
+  /** @type {Page<Account> | null | undefined} */
+  const page = await patiently(() => getUnlessSlow(withQuery(path, { limit: REMOVED_SEARCHED_MAX })));
+  const words = searchWords(name);
+  const matches = (/** @type {string} */ local) => words.length > 0 && words.every((word) => local.includes(word));
+  return {
+    addresses: (page?.items ?? []).map(({ address }) => address).filter((address) => matches(searchKey(address.split("@")[0]))),
+    note: page?.next && paragraph(link(path, t`Not all removed accounts of ${domain} were searched.`)),
+    partial: page === undefined,
   };
 }
 
@@ -132,24 +157,29 @@ async function nameScreen(text) {
     return accountScreen(account.id);
   }
   const { names, isAll, partial } = await searchedDomains();
-  const [domains, held, lists] = await Promise.all([
+  const [domains, held, lists, removed] = await Promise.all([
     domainsBeginning(name),
     Promise.all((isOneWord ? names : []).map((one) => getUnlessSlow(pathOf("addresses", `${name}@${one}`)))),
     Promise.all(names.map((one) => accountsLike(one, name))),
+    Promise.all(names.map((one) => removedLike(one, name))),
   ]);
   const accounts = lists.flatMap((list) => list.accounts).sort((one, other) => one.address.localeCompare(other.address, LOCALE));
   /** @type {string[]} */
   const exact = held.flatMap((one) => one?.address ?? []);
-  const isPartial = partial || [domain, account, ...held].includes(undefined) || lists.some((list) => list.partial);
-  if (isAll && !isPartial && exact.length === 1 && accounts.every(({ address }) => address === exact[0]))
-    return addressScreen(exact[0]);
-  const others = exact.filter((address) => !accounts.some((listed) => listed.address === address));
-  const isEmpty = !isPartial && !accounts.length && !others.length && !domains.length && lists.every(({ note }) => !note);
+  const unlisted = addressesExcept(
+    Array.from(new Set([...exact, ...removed.flatMap((list) => list.addresses)])),
+    accounts.map(({ address }) => address),
+  );
+  const notes = present([...lists, ...removed].map(({ note }) => note));
+  const isPartial =
+    partial || [domain, account, ...held].includes(undefined) || [...lists, ...removed].some((list) => list.partial);
+  if (isAll && !isPartial && exact.length === 1 && accounts.length + unlisted.length === 1) return addressScreen(exact[0]);
+  const isEmpty = !isPartial && !accounts.length && !unlisted.length && !domains.length && !notes.length;
   const results = [
     partialNotice({ partial: isPartial }),
     table(accounts, "", accountCells),
-    ...lists.map(({ note }) => note),
-    table(others, "", (address) => ({ [t`Alias, team or removed account`]: link(pathOf("find", address), address) })),
+    ...notes,
+    table(unlisted, "", (address) => ({ [t`Alias, team or removed account`]: link(pathOf("find", address), address) })),
     table(domains, "", (one) => ({ [t`Domain`]: link(pathOf("domains", one), one) })),
     isEmpty && hint(t`No address has this. Check the spelling. An alias or team needs its whole name.`),
     !isAll && coverage(names, name.replace(/\s+/g, ".")),
@@ -158,16 +188,11 @@ async function nameScreen(text) {
 }
 
 /** The help desk's first screen. */
-function searchScreen() {
+export function searchScreen() {
   return [
     heading(t`Find a customer`),
     element("section", { class: "narrow" }, searchForm(), hint(t`Such as Anne Martin, anne@example.org or example.org.`)),
   ];
-}
-
-/** @param {Holder} holder */
-function holderPath({ id, address, team, removed }) {
-  return removed ? pathOf("find", address) : pathOf(team ? "teams" : "accounts", id);
 }
 
 /** Also looks in the domain of which the address's domain is an alias. @param {string} address @returns {Promise<HeldAddress?>} */
@@ -183,13 +208,16 @@ async function lookUp(address) {
 async function unknownAddressScreen(address) {
   const base = address.replace(/\+.*@/, "@");
   const near = (base !== address && (await lookUp(base))) || (await lookUp(`*@${domainOf(address)}`));
-  const { accounts, note } = await accountsBeginning(domainOf(address), address.replace(/@.*/, ""));
+  const [domain, local] = [domainOf(address), address.replace(/@.*/, "")];
+  const beginning = await accountsBeginning(domain, local);
+  const { accounts, note, partial } = beginning.accounts.length ? beginning : await accountsLike(domain, local);
   return [
     breadcrumbs(),
     heading(address),
     notice("warning", t`Nobody has this address. Check the spelling, or look through its domain.`),
     near?.holder && paragraph(rich`Mail for ${near.address} goes to ${link(holderPath(near.holder), near.holder.address)}.`),
-    accounts.length > 0 && card(t`Addresses that begin like this`, null, table(accounts, "", accountCells), note),
+    partialNotice({ partial: partial || beginning.partial }),
+    accounts.length > 0 && card(t`Similar addresses`, null, table(accounts, "", accountCells), note),
   ];
 }
 
@@ -227,4 +255,10 @@ async function addressScreen(address) {
   // The ID stays with the account if it is renamed.
   arriveAt(hash, holderPath(holder));
   return holder.team ? teamScreen(holder.id) : accountScreen(holder.id);
+}
+
+/** @param {string} text What was typed into the search field, or follows #/find/ in a link. */
+export function foundScreen(text) {
+  const wanted = /@|^mailto:/i.test(text) ? bareAddress(text).replace(/^@|@$/g, "") : untypeset(text).trim();
+  return wanted.includes("@") ? addressScreen(wanted) : nameScreen(wanted);
 }

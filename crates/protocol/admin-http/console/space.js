@@ -1,27 +1,51 @@
 // What takes an account's space, and the removals that free some.
 
+import { get } from "./api.js";
+import { button, tell } from "./dialogs.js";
+import { box, element } from "./dom.js";
+import { folderName, formatCount, formatSize, sentences, storedFolderName, sumOf } from "./format.js";
+import { ask } from "./forms.js";
+import { counted, t } from "./language.js";
+import { announce, aside, hint, paragraph } from "./notices.js";
+import {
+  accountScope,
+  countMail,
+  evictionConsent,
+  failureList,
+  recentRemovalsCard,
+  removeMail,
+  requestPage,
+} from "./removals.js";
+import { isOwner, mayOrOwns } from "./roles.js";
+import { accountPath, route } from "./route.js";
+import { card, table } from "./ui.js";
+
+/** @import { Count, RemovalPart, Scope } from "./removals.js" */
+/** @import { Account, Mailbox, Page, Totals } from "./types.js" */
+
 /** The picture has a colour for this many folders, and one for the rest. */
 const COLOURED_FOLDERS_MAX = 4;
 
 /** Returns the folders, the largest first. @param {Account} account */
-async function foldersOf(account) {
+export async function foldersOf(account) {
   /** @type {Page<Mailbox>} */
   const { items } = await get(accountPath(account, "mailboxes"));
   return items.sort((one, other) => other.storage_bytes - one.storage_bytes);
 }
 
 /** Returns the server's name of the folder in a filter, where people type what the page has shown. @param {Account} account */
-async function filteredFolder(account) {
-  const typed = route().query.mailbox;
-  const top = typed?.split("/")[0];
-  const stored = Array.from(FOLDER_NAMES).find(([, shown]) => shown === top)?.[0];
-  if (!stored || stored === top) return typed;
-  const isOwnName = mayOrOwns("support") && (await foldersOf(account)).some(({ name }) => name === typed);
-  return isOwnName ? typed : stored + typed.slice(top.length);
+export async function filteredFolder(account) {
+  const typed = route().query.mailbox?.trim();
+  if (!typed) return undefined;
+  const folders = mayOrOwns("support") ? await foldersOf(account) : [];
+  return storedFolderName(
+    typed,
+    folders.map(({ name }) => name),
+  );
 }
 
 /** @param {Mailbox} folder */
-function isTrash({ trash }) {
+export function isTrash({ trash }) {
   return trash;
 }
 
@@ -31,14 +55,19 @@ function hasUse(use) {
 }
 
 /** @param {Mailbox[]} folders @param {(folder: Mailbox) => boolean} isRoot */
-function withSubfolders(folders, isRoot) {
+export function withSubfolders(folders, isRoot) {
   const roots = folders.filter(isRoot);
   return folders.filter((folder) => roots.some((root) => folder === root || folder.name.startsWith(`${root.name}/`)));
 }
 
+/** @param {Mailbox[]} folders @param {(folder: Mailbox) => boolean} isRoot */
+function hasMail(folders, isRoot) {
+  return withSubfolders(folders, isRoot).some(({ messages }) => messages > 0);
+}
+
 /** A bar as long as the quota, with a part for each of the largest top-level folders. @param {Account} account @param {Mailbox[]} folders */
-function spacePicture({ usage, quota }, folders) {
-  const trees = grouped(folders, ({ name }) => name.split("/")[0]);
+export function spacePicture({ usage, quota }, folders) {
+  const trees = Map.groupBy(folders, ({ name }) => name.split("/")[0]);
   const sizes = Array.from(trees, ([top, tree]) => ({ name: folderName(top), bytes: sumOf(tree, (one) => one.storage_bytes) }));
   sizes.sort((one, other) => other.bytes - one.bytes);
   const rest = sumOf(sizes.splice(COLOURED_FOLDERS_MAX), ({ bytes }) => bytes);
@@ -137,9 +166,9 @@ function clearFolders(account, folders, isRoot, selection) {
 }
 
 /** @param {Account} account @param {Mailbox[]} folders @param {"" | "primary"} look */
-function emptyTrashButton(account, folders, look = "") {
+export function emptyTrashButton(account, folders, look = "") {
   const empty = () => clearFolders(account, folders, isTrash, { trash: true });
-  return folders.some(isTrash) && button(t`Empty Trash`, empty, look);
+  return hasMail(folders, isTrash) && button(t`Empty Trash`, empty, look);
 }
 
 /** @param {Account} account @param {Mailbox[]} folders */
@@ -149,7 +178,7 @@ function clutterButtons(account, folders) {
   return box(
     "row",
     emptyTrashButton(account, folders),
-    folders.some(isJunk) && button(t`Empty Junk`, () => clearFolders(account, folders, isJunk, { mailbox: "\\Junk" })),
+    hasMail(folders, isJunk) && button(t`Empty Junk`, () => clearFolders(account, folders, isJunk, { mailbox: "\\Junk" })),
     hasHidden && button(t`Marked as deleted`, () => countClutter(account, { marked_deleted: true }, t`marked as deleted`)),
     !isOwner() &&
       button(t`Duplicates`, () => countClutter(account, { duplicates: true }, t`with an older copy in the same folder`)),
@@ -157,7 +186,7 @@ function clutterButtons(account, folders) {
 }
 
 /** @param {Account} account */
-async function foldersTab(account) {
+export async function foldersTab(account) {
   const [folders, recent] = await Promise.all([foldersOf(account), !isOwner() && recentRemovalsCard(accountScope(account))]);
   const list = table(folders, t`There are no folders.`, ({ name, storage_bytes, messages, marked_deleted }) => ({
     [t`Folder`]: folderName(name),

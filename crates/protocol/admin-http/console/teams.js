@@ -1,5 +1,22 @@
 // Team addresses and their members.
 
+import { addressesExcept, checkedTargets, domainOf, inDomain, parseAddresses } from "./addresses.js";
+import { call, checkUnused, get, getPage } from "./api.js";
+import { button, rowButton } from "./dialogs.js";
+import { field, textArea } from "./fields.js";
+import { formatCount } from "./format.js";
+import { ask, deleteOnce } from "./forms.js";
+import { allTargets, targetState } from "./forward.js";
+import { t } from "./language.js";
+import { exportButton, sortedIfWhole } from "./lists.js";
+import { checkSomeNew, convertTeam } from "./members.js";
+import { badge, notice } from "./notices.js";
+import { may, mayAddTo } from "./roles.js";
+import { pathOf, setLocation } from "./route.js";
+import { ACTION, breadcrumbs, card, link, pager, table, titleBar } from "./ui.js";
+
+/** @import { Domain, Page, Team } from "./types.js" */
+
 function membersField() {
   return textArea(t`Members`, "targets", "", t`One whole address on each line.`);
 }
@@ -10,8 +27,10 @@ function addTeam(domain) {
     title: t`Add a team address to ${domain}`,
     fields: [field(t`Address`, "address", {}, t`Such as info, or info@${domain}.`), membersField()],
     verb: t`Add`,
-    action: async ({ address, targets }) => {
-      const team = await call("POST", "/teams", { address: inDomain(address, domain), targets: parseAddresses(targets) });
+    action: async ({ address, targets }, isRepeat) => {
+      const body = { address: inDomain(address, domain), targets: checkedTargets(parseAddresses(targets)) };
+      if (!isRepeat) await checkUnused(body.address);
+      const team = await call("POST", "/teams", body);
       setLocation(pathOf("teams", team.id));
     },
     done: t`Added the team address.`,
@@ -24,7 +43,13 @@ function addMembers(team) {
     title: t`Add members to ${team.address}`,
     fields: membersField(),
     verb: t`Add`,
-    action: ({ targets }) => call("PATCH", pathOf("teams", team.id), { add: parseAddresses(targets) }),
+    action: async ({ targets }, isRepeat) => {
+      const add = checkedTargets(parseAddresses(targets));
+      /** @type {Team} */
+      const stored = await get(pathOf("teams", team.id));
+      if (!isRepeat) checkSomeNew(add, addressesExcept(stored.targets, stored.pending ?? []));
+      await call("PATCH", pathOf("teams", team.id), { add });
+    },
     done: t`Added the members.`,
   });
 }
@@ -47,8 +72,8 @@ function removeTeam(team) {
     text: t`It accepts no more mail. Its members keep what they have received.`,
     verb: t`Remove`,
     isDestructive: true,
-    action: async () => {
-      await call("DELETE", pathOf("teams", team.id));
+    action: async (_, isRepeat) => {
+      await deleteOnce(pathOf("teams", team.id), isRepeat);
       setLocation(pathOf("domains", domainOf(team.address), "team-addresses"));
     },
     done: t`Removed ${team.address}.`,
@@ -56,14 +81,14 @@ function removeTeam(team) {
 }
 
 /** @param {string} id */
-async function teamScreen(id) {
+export async function teamScreen(id) {
   /** @type {Team} */
   const team = await get(pathOf("teams", id));
   const mayEdit = may("provision") && !team.from_source;
   const members = table(allTargets(team), t`There are no members.`, (member) => ({
     [t`Address`]: member,
     [t`State`]: targetState(team, member),
-    [ACTION]: mayEdit && rowButton(t`Remove`, member, () => removeMember(team, member)),
+    [ACTION]: mayEdit && allTargets(team).length > 1 && rowButton(t`Remove`, member, () => removeMember(team, member)),
   }));
   return [
     breadcrumbs(domainOf(team.address)),
@@ -86,7 +111,8 @@ function teamRecord(team) {
 }
 
 /** @param {Domain} domain */
-async function teamsTab({ name }) {
+export async function teamsTab(domain) {
+  const { name } = domain;
   /** @type {Page<Team>} */
   const page = await getPage(pathOf("domains", name, "teams"));
   const list = table(
@@ -101,7 +127,7 @@ async function teamsTab({ name }) {
     t`Team addresses`,
     [
       page.items.length > 0 && exportButton(`${name}-teams`, pathOf("domains", name, "teams"), {}, teamRecord),
-      may("provision") && button(t`Add team address`, () => addTeam(name), "primary"),
+      mayAddTo(domain) && button(t`Add team address`, () => addTeam(name), "primary"),
     ],
     list,
     pager(page),

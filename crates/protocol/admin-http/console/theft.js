@@ -1,4 +1,18 @@
-// What shows on an account's first screen that it is stolen: where its mail goes, and who has logged in.
+// What shows on an account's first screen that it is stolen: who has logged in, and what they have set.
+
+import { domainOf } from "./addresses.js";
+import { get } from "./api.js";
+import { DAY_MS, formatCount, moment, sumOf } from "./format.js";
+import { historyCells } from "./history.js";
+import { knownInventory } from "./inventory.js";
+import { rich, t } from "./language.js";
+import { badge, hint } from "./notices.js";
+import { isOwner } from "./roles.js";
+import { accountPath, withQuery } from "./route.js";
+import { card, link, table } from "./ui.js";
+
+/** @import { Part } from "./dom.js" */
+/** @import { Account, Actor, Forward, HistoryItem, HistoryPage } from "./types.js" */
 
 /** More items than the history keeps of logins or of failures. */
 const LOGIN_ITEMS = "100";
@@ -9,40 +23,6 @@ const SIGN_MS = 30 * DAY_MS;
 
 /** @typedef {{logins: HistoryItem[], failures: HistoryItem[], changes: HistoryItem[]}} Activity Each list is newest first. */
 /** @typedef {{address: string?, text: Part[]}} Sign What looks like a theft, and the client that it points to. */
-
-/** Returns `null` if the role may not see the inventory, and an error in its place. @param {Account} account @returns {Promise<Inventory | Error | null>} */
-async function inventoryOf(account) {
-  return mayOrOwns("support") ? get(accountPath(account, "inventory")).catch((error) => error) : null;
-}
-
-/** @param {Account} account */
-function knownInventory({ inventory }) {
-  return inventory instanceof Error ? null : inventory;
-}
-
-/** Returns whether an item passes mail on, or lets somebody read it. @param {InventoryItem} item */
-function letsMailOut({ kind, targets, unknown_targets }) {
-  if (["active_script", "imapsieve_script", "identity"].includes(kind)) return targets.length > 0 || unknown_targets;
-  return ["forward", "app_password", "grant", "urlauth_key", "queued_mail", "member"].includes(kind);
-}
-
-/** @param {Account} account */
-function exitsCard({ inventory }) {
-  if (!inventory) return null;
-  const title = isOwner() ? t`Who else gets your mail` : t`Who else gets this mail`;
-  if (inventory instanceof Error) return card(title, null, errorNotice(inventory));
-  const items = inventory.items.filter(letsMailOut);
-  return items.length > 0 && card(title, null, inventoryList({ ...inventory, items }));
-}
-
-/** Says that scheduled mail outlives a new password. @param {Account} account */
-function scheduledNotice(account) {
-  const count = knownInventory(account)?.scheduled_messages ?? 0;
-  const messages = counted(count, t`message|messages`);
-  return (
-    count > 0 && notice("warning", t`Still scheduled: ${messages}. A new password does not stop that; securing the account does.`)
-  );
-}
 
 /** @param {Actor} actor */
 function networkOf({ address }) {
@@ -63,7 +43,7 @@ function merged(items) {
 
 /** @param {HistoryItem[]} logins */
 function byDevice(logins) {
-  const devices = grouped(logins, ({ actor }) => deviceOf(actor));
+  const devices = Map.groupBy(logins, ({ actor }) => deviceOf(actor));
   return Array.from(devices.values(), merged).sort((one, other) => other.until.localeCompare(one.until));
 }
 
@@ -76,7 +56,7 @@ function failuresCells(row, failures) {
 }
 
 /** @param {Account} account @returns {Promise<Activity>} */
-async function activityOf(account) {
+export async function activityOf(account) {
   /** @type {HistoryPage[]} */
   const [logins, failures, changes] = await Promise.all(
     ["login", "login_failed", "account,password,secured,forward,sending_limit"].map((kind) =>
@@ -94,7 +74,7 @@ function isUnsettled(account, { time }) {
 
 /** Finds a client that failed many times, and then got in. @param {Account} account @param {Activity} activity @returns {Sign[]} */
 function guessedPasswords(account, { logins, failures, changes }) {
-  return Array.from(grouped(failures, ({ actor }) => actor.address ?? "")).flatMap(([address, attempts]) => {
+  return Array.from(Map.groupBy(failures, ({ actor }) => actor.address ?? "")).flatMap(([address, attempts]) => {
     const own = logins.filter(({ actor }) => actor.address === address);
     if (!own.length) return [];
     const entered = merged(own);
@@ -131,14 +111,18 @@ function strangeForwards(account, { logins, changes }, forward, known) {
   });
 }
 
-/** Without a sign, the account may still be stolen. @param {Account} account @param {Activity} activity @param {Forward} forward */
-function signsOfTheft(account, activity, forward) {
+/**
+ * Without a sign, the account may still be stolen. None points to the device at which the owner reads it.
+ * @param {Account} account @param {Activity} activity @param {Forward} forward @param {string?} ownAddress
+ */
+export function signsOfTheft(account, activity, forward, ownAddress) {
   const guessed = guessedPasswords(account, activity);
-  return [...guessed, ...strangeForwards(account, activity, forward, guessed)];
+  const signs = [...guessed, ...strangeForwards(account, activity, forward, guessed)];
+  return signs.filter(({ address }) => ownAddress === null || address !== ownAddress);
 }
 
 /** Failures share one row, so that no number of them hides a login. @param {Account} account @param {Activity} activity @param {Sign[]} signs */
-function loginsCard(account, { logins, failures }, signs = []) {
+export function loginsCard(account, { logins, failures }, signs = []) {
   const rows = [...byDevice(logins), ...(failures.length ? [merged(failures)] : [])];
   const loginCells = (/** @type {HistoryItem} */ row) =>
     signs.some(({ address }) => address === row.actor.address)

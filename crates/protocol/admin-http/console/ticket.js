@@ -1,42 +1,17 @@
-// Keeps the login through a reload and in all tabs. The browser stores only the server's ticket, which expires.
+// Keeps the login through a reload and in all tabs.
 
-/** @typedef {{ticket: string, replacement?: string, isOwner: boolean, isSignOn?: boolean, user?: string}} StoredTicket */
+import { closeDialogs } from "./dialogs.js";
+import { byId, fill } from "./dom.js";
+import { send } from "./http.js";
+import { current } from "./roles.js";
+import { render, wantsOwnAccount } from "./route.js";
+import { forgetTicket, requireAuthentication, storedTicket, storeTicket } from "./stored_ticket.js";
 
-const TICKET_KEY = `facteur.ticket ${BASE_URL}`;
-
-/** @returns {StoredTicket?} */
-function storedTicket() {
-  try {
-    return JSON.parse(localStorage.getItem(TICKET_KEY) ?? "null");
-  } catch {
-    return null;
-  }
-}
-
-/** @param {StoredTicket?} stored */
-function storeTicket(stored) {
-  try {
-    if (stored) localStorage.setItem(TICKET_KEY, JSON.stringify(stored));
-    else localStorage.removeItem(TICKET_KEY);
-  } catch {
-    // The browser blocks storage, so the login lasts as long as this page.
-  }
-}
-
-/** Returns the ticket that records the last action in any tab. The first one identifies the login. @param {string} ticket */
-function latestTicket(ticket) {
-  const stored = storedTicket();
-  return (stored?.ticket === ticket && stored.replacement) || ticket;
-}
-
-/** Stores it unless the login has changed since the request. @param {string | undefined} sent @param {string} replacement */
-function keepReplacement(sent, replacement) {
-  const stored = storedTicket();
-  if (stored && sent === `Ticket ${latestTicket(stored.ticket)}`) storeTicket({ ...stored, replacement });
-}
+/** @import { StoredTicket } from "./stored_ticket.js" */
+/** @import { Account, Token } from "./types.js" */
 
 /** Asks whose ticket it is. @param {StoredTicket} stored */
-async function holderOf({ ticket, isOwner }) {
+export async function holderOf({ ticket, isOwner }) {
   /** @type {Account | Token} */
   const caller = await send({ authorization: `Ticket ${ticket}` }, "GET", isOwner ? "/v1/me" : "/v1/whoami");
   return "role" in caller ? caller : { name: caller.address, role: "owner", domains: [] };
@@ -50,7 +25,7 @@ async function useTicket(stored) {
 }
 
 /** @param {string} authorization @param {boolean} isOwner @returns {Promise<StoredTicket>} */
-async function newTicket(authorization, isOwner) {
+export async function newTicket(authorization, isOwner) {
   const { ticket } = await send({ authorization }, "POST", isOwner ? "/v1/me/ticket" : "/v1/ticket");
   return { ticket, isOwner };
 }
@@ -59,14 +34,14 @@ async function newTicket(authorization, isOwner) {
  * Exchanges credentials for a ticket, and forgets them.
  * @param {string} authorization @param {Partial<StoredTicket>} means How to confirm the login later.
  */
-async function logIn(authorization, { isOwner = wantsOwnAccount(), ...means }) {
+export async function logIn(authorization, { isOwner = wantsOwnAccount(), ...means }) {
   const stored = { ...means, ...(await newTicket(authorization, isOwner)) };
   await useTicket(stored);
   storeTicket(stored);
 }
 
 /** Continues the login of another tab, or of this one before a reload. An outage does not end it. */
-async function resumeLogin() {
+export async function resumeLogin() {
   const stored = storedTicket();
   if (!stored || current.login) return;
   await useTicket(stored).catch((error) => {
@@ -78,13 +53,8 @@ async function resumeLogin() {
   if (storedTicket()?.ticket !== stored.ticket) current.login = null;
 }
 
-/** Another tab may have stored a newer one. @param {string} ticket */
-function forgetTicket(ticket) {
-  if (storedTicket()?.ticket === ticket) storeTicket(null);
-}
-
 /** Logs all tabs out. @param {unknown} [failure] Why the server has refused the ticket. */
-function logOut(failure) {
+export function logOut(failure) {
   if (!failure) requireAuthentication();
   if (current.login) forgetTicket(current.login.ticket);
   current.failure = failure;
@@ -92,17 +62,10 @@ function logOut(failure) {
 }
 
 /** Removes all that the login has shown. */
-function dropLogin() {
+export function dropLogin() {
   current.login = null;
   closeDialogs();
   fill(byId("announcement"));
   fill(byId("screen"));
   render();
-}
-
-function followOtherTabs() {
-  const follow = () => storedTicket()?.ticket !== current.login?.ticket && (confirmation.adopt ?? dropLogin)();
-  window.addEventListener("storage", ({ key }) => [null, TICKET_KEY].includes(key) && follow());
-  // A page in the back/forward cache gets no events.
-  window.addEventListener("pageshow", ({ persisted }) => persisted && follow());
 }

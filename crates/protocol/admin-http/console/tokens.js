@@ -1,5 +1,20 @@
 // The API tokens of the site, with which staff and customers log in.
 
+import { bareDomain, parseAddresses } from "./addresses.js";
+import { allItems, call, getPage } from "./api.js";
+import { button, copyable, rowButton, tell } from "./dialogs.js";
+import { element } from "./dom.js";
+import { choice, field, optionalField } from "./fields.js";
+import { fromLocalTime, moment } from "./format.js";
+import { ask, askToDelete } from "./forms.js";
+import { counted, t } from "./language.js";
+import { aside, paragraph } from "./notices.js";
+import { current, may } from "./roles.js";
+import { pathOf } from "./route.js";
+import { ACTION, facts, pager, table, titleBar } from "./ui.js";
+
+/** @import { Page, Token } from "./types.js" */
+
 /** @type {Record<string, string>} */
 const TOKEN_ROLES = {
   "domain-admin": t`Domain administrator`,
@@ -9,7 +24,7 @@ const TOKEN_ROLES = {
 };
 
 /** @param {string} role */
-function roleName(role) {
+export function roleName(role) {
   return TOKEN_ROLES[role] ?? role;
 }
 
@@ -18,7 +33,7 @@ function tokenEnd({ expires, issuer }) {
   return [moment(expires), aside(issuer && t`or when ${issuer} is revoked`)];
 }
 
-function issueToken(domain = "") {
+export function issueToken(domain = "") {
   ask({
     title: t`Issue a token`,
     text: t`It ends at the latest when your own token, ${current.login?.name}, expires or is revoked.`,
@@ -30,7 +45,12 @@ function issueToken(domain = "") {
     ],
     verb: t`Issue`,
     action: async ({ name, role, domains, last }) => {
-      const wanted = { name, role, domains: parseAddresses(domains), expires: fromLocalTime(last && `${last}T24:00`) };
+      const wanted = {
+        name,
+        role,
+        domains: parseAddresses(domains).map(bareDomain),
+        expires: fromLocalTime(last && `${last}T24:00`),
+      };
       /** @type {{token: Token, secret: string}} */
       const { token, secret } = await call("POST", "/tokens", wanted);
       tell(
@@ -60,7 +80,7 @@ async function revokeToken(name) {
   );
 }
 
-async function tokensScreen() {
+export async function tokensScreen() {
   /** @type {Page<Token>} */
   const page = await getPage("/tokens");
   const list = table(page.items, "", (token) => ({

@@ -1,4 +1,4 @@
-// The parts of the REST API's objects that the console reads. Only the type checker uses this file.
+// The parts of the REST API's objects that the console reads. A test compares them with the OpenAPI document.
 
 /** @template T @typedef {{items: T[], next: string?, partial?: boolean}} Page */
 /** @typedef {{storage_bytes: number?, messages: number?}} Quota */
@@ -12,13 +12,14 @@
  */
 /**
  * @typedef {{name: string, default_quota: Quota, accounts_max: number?, assigned_bytes_max: number?, suspended: boolean,
- *   alias_of: string?, hosted: boolean, accounts: number, teams: number, assigned_bytes: number}} Domain
+ *   unfinished: boolean, alias_of: string?, hosted: boolean, accounts: number, teams: number, assigned_bytes: number}} Domain
  */
 /** @typedef {{id: string, address: string, team: boolean, removed: boolean}} Holder */
 /** @typedef {{address: string, holder: Holder?}} HeldAddress */
 /** @typedef {{targets: string[], pending?: string[], inactive?: string[]}} Targets */
 /** @typedef {Targets & {id: string, address: string, from_source: boolean}} Team */
 /** @typedef {Targets & {keep_copy: boolean}} Forward */
+/** @typedef {{items: {address: string, state: string}[]}} Members */
 /** @typedef {{subject: string?, text: string, start: string?, end: string?}} Vacation */
 /** @typedef {{name: string, protocols: string[], created: string, used: string?}} AppPassword */
 /** @typedef {{id: string, protocol: string, client: string, master: string?, since: string}} MailSession */
@@ -29,7 +30,7 @@
  */
 /**
  * @typedef {{items: InventoryItem[], omitted: number, external_password: boolean, recipients_per_hour: number?,
- *   secured: string?, no_password?: boolean, scheduled_messages?: number}} Inventory
+ *   secured: string?, no_password: boolean?, scheduled_messages: number?}} Inventory
  */
 /**
  * @typedef {{party: string?, name: string?, protocol: string?, address: string?, program: string?,
@@ -40,7 +41,7 @@
  *   size_bytes: number?, sender: string?, recipient: string?, transaction: string?, script: string?, line: number?,
  *   detail: string?}} HistoryItem
  */
-/** @typedef {Page<HistoryItem> & {complete_since: Record<string, string>}} HistoryPage */
+/** @typedef {{items: HistoryItem[], next: string?, complete_since: Record<string, string>}} HistoryPage */
 /**
  * @typedef {{messages: number, mailboxes: {name: string, deleted: string, messages: number}[],
  *   latest: {uid: number?, mailbox: string?, deleted: string, size_bytes: number, sender: string, subject: string}[]}} DeletedMail
@@ -57,7 +58,7 @@
  */
 /**
  * @typedef {{name: string, zone: string, site: string, state: string, version: string, leads: number, replicas: number,
- *   used_percent: number?, free_bytes: number?}} StorageNode
+ *   used_percent: number?, free_bytes: number?, console_url: string?}} StorageNode
  */
 /**
  * @typedef {{findings: {text: string, advice: string, command: string, on: string?}[], nodes: StorageNode[],
@@ -67,3 +68,5 @@
  *   backup: {age_seconds: number?, failing: boolean}?, second_site: {name: string, lag_seconds: number?}?}} Cluster
  */
 /** @typedef {{cluster: Cluster, totals: {domains: number, accounts: number}?}} Site */
+
+export {};

@@ -1,88 +1,42 @@
 // The pieces from which screens are made.
 
-/** @typedef {"" | "ok" | "warning" | "problem"} Mood */
+import { button } from "./dialogs.js";
+import { box, element, present } from "./dom.js";
+import { icon, terse } from "./icons.js";
+import { readable } from "./idna.js";
+import { t } from "./language.js";
+import { aside, errorNotice, hint } from "./notices.js";
+import { pathOf, render, route, withQuery } from "./route.js";
+import { SITE } from "./site.js";
 
-const ANNOUNCEMENT_MS = 8000;
+/** @import { Content, Part } from "./dom.js" */
+/** @import { Icon } from "./icons.js" */
+
 /** The column of a table that has its buttons. */
-const ACTION = t`Action`;
+export const ACTION = t`Action`;
 
-/** @param {Content[]} content */
-function paragraph(...content) {
-  return element("p", {}, ...content);
-}
-
-/** @param {Content[]} content */
-function hint(...content) {
-  return element("p", { class: "hint" }, ...content);
-}
-
-/** A second, quieter line. @param {Content[]} content */
-function aside(...content) {
-  return present(content).length > 0 && element("small", {}, ...content);
-}
-
-/** @param {Mood} mood @param {string} text */
-function badge(mood, text) {
-  return element("span", { class: `badge ${mood}` }, text);
-}
-
-/** @param {Mood} mood @param {Content[]} content */
-function notice(mood, ...content) {
-  return element("p", { class: `notice ${mood}` }, ...content);
-}
-
-/** @param {unknown} error */
-function errorNotice(error) {
-  return element("p", { class: "notice problem", role: "alert" }, error instanceof Error ? error.message : String(error));
-}
-
-/** @param {string} text */
-function announce(text) {
-  const shown = notice("ok", text);
-  fill(byId("announcement"), shown);
-  setTimeout(() => shown.remove(), ANNOUNCEMENT_MS);
+/** @param {Content} content */
+function withReadableDomains(content) {
+  return present([content]).map((part) => (typeof part === "string" ? readable(part) : part));
 }
 
 /** @param {string} path @param {Content} text */
-function link(path, text) {
-  return element("a", { href: `#${path}` }, text);
+export function link(path, text) {
+  return element("a", { href: `#${path}` }, withReadableDomains(text));
 }
 
 /** @param {Content} text */
-function helpLink(text) {
+export function helpLink(text) {
   return SITE.helpUrl && element("a", { href: SITE.helpUrl, target: "_blank", rel: "noreferrer" }, text);
 }
 
-/** Runs one action of a button at a time. `disabled` would drop the focus. @param {Element} control @param {() => unknown} action */
-async function whileBusy(control, action) {
-  if (control.ariaDisabled) return;
-  control.ariaDisabled = "true";
-  try {
-    await action();
-  } finally {
-    control.ariaDisabled = null;
-  }
-}
-
-/** @param {Content} label @param {() => unknown} action @param {Mood | "primary"} look */
-function button(label, action, look = "") {
-  const control = element("button", { type: "button", class: look }, label);
-  control.addEventListener("click", () => whileBusy(control, action).catch(showError));
-  return control;
-}
-
-/** A button in a table, whose object only screen readers need. @param {string} verb @param {string} object @param {() => unknown} action */
-function rowButton(verb, object, action) {
-  return button([verb, element("span", { class: "unseen" }, ` ${object}`)], action);
-}
-
 /** @param {string} text */
-function heading(text) {
-  return element("h1", { tabindex: "-1" }, text);
+export function heading(text) {
+  return element("h1", { tabindex: "-1" }, readable(text));
 }
 
 /** @param {string} title @param {Content} state @param {Content[]} actions */
-function titleBar(title, state, ...actions) {
+export function titleBar(title, state, ...actions) {
   return box(
     "row spread",
     box("row", heading(title), state),
@@ -91,7 +45,7 @@ function titleBar(title, state, ...actions) {
 }
 
 /** @param {string} domain */
-function breadcrumbs(domain = "") {
+export function breadcrumbs(domain = "") {
   return element(
     "nav",
     { "aria-label": t`Breadcrumbs` },
@@ -101,7 +55,7 @@ function breadcrumbs(domain = "") {
 }
 
 /** @param {string} title @param {Content} actions @param {Content[]} content */
-function card(title, actions, ...content) {
+export function card(title, actions, ...content) {
   return element(
     "section",
     { "aria-label": title },
@@ -111,21 +65,25 @@ function card(title, actions, ...content) {
 }
 
 /** Shows a failure in place of its own card, and keeps the others. @param {(Promise<Part> | Part)[]} cards */
-function loaded(...cards) {
+export function loaded(...cards) {
   return Promise.all(cards.map((one) => Promise.resolve(one).catch(errorNotice)));
 }
 
 /** Leaves out the terms without a value. @param {Record<string, Content>} values */
-function facts(values) {
+export function facts(values) {
   const given = Object.entries(values).filter(([, value]) => value);
-  return element("dl", {}, ...given.map(([term, value]) => [element("dt", {}, term), element("dd", {}, value)]));
+  return element(
+    "dl",
+    {},
+    ...given.map(([term, value]) => [element("dt", {}, term), element("dd", {}, withReadableDomains(value))]),
+  );
 }
 
 /**
  * Leaves out empty columns. On a phone, a wide table becomes a list.
  * @template T @param {T[]} items @param {string} ifEmpty @param {(item: T) => Record<string, Content>} cellsOf
  */
-function table(items, ifEmpty, cellsOf) {
+export function table(items, ifEmpty, cellsOf) {
   if (!items.length) return ifEmpty && hint(ifEmpty);
   const rows = items.map(cellsOf);
   const columns = Object.keys(rows[0]).filter((name) => rows.some((row) => present([row[name]]).length));
@@ -144,40 +102,41 @@ function table(items, ifEmpty, cellsOf) {
 /** @param {string} column @param {Content} content */
 function cell(column, content) {
   if (!present([content]).length) return element("td");
-  return column === ACTION ? element("td", {}, box("row", content)) : element("td", { "data-label": column }, box("", content));
+  if (column === ACTION) return element("td", {}, box("row", content));
+  return element("td", { "data-label": column }, box("", withReadableDomains(content)));
 }
 
-/** The cursor is in the location, so Back leads to the previous page. @param {Page<unknown>} page */
-function pager({ next }) {
+/** The cursor is in the location, so Back leads to the previous page. @param {{next: string?}} page */
+export function pager({ next }) {
   const { path, query } = route();
   const first = query.after && link(withQuery(path, { ...query, after: null }), t`First page`);
   return box("row spread", first, next && link(withQuery(path, { ...query, after: next }), t`Next page`));
 }
 
 /** @param {number} used @param {number?} limit @param {(amount: number) => string} format */
-function gauge(used, limit, format) {
+export function gauge(used, limit, format) {
   if (limit === null) return format(used);
   return [t`${format(used)} of ${format(limit)}`, bar(used, limit)];
 }
 
 /** @param {number} used @param {number} limit */
-function bar(used, limit) {
+export function bar(used, limit) {
   const mood = used >= limit ? "problem" : used >= limit * 0.9 && "warning";
   return element("progress", { class: mood, value: String(used), max: String(limit), "aria-hidden": "true" });
 }
 
 /** One large figure. @param {string} label @param {Content} value @param {Content} note @param {Icon} [symbol] */
-function tile(label, value, note, symbol) {
+export function tile(label, value, note, symbol) {
   return box("", aside(symbol && icon(symbol), label), element("strong", {}, value), aside(note));
 }
 
 /** @param {string} path @param {Icon} symbol @param {string} title @param {string} summary */
-function taskLink(path, symbol, title, summary) {
+export function taskLink(path, symbol, title, summary) {
   return link(path, [icon(symbol), box("", element("strong", {}, title), aside(summary))]);
 }
 
 /** @param {{path: string, label: string}[]} tabs @param {string} chosen Its path. */
-function tabBar(tabs, chosen) {
+export function tabBar(tabs, chosen) {
   const links = tabs.map(({ path, label }) =>
     element("a", { href: `#${path}`, "aria-current": path === chosen && "page" }, label),
   );
@@ -189,7 +148,7 @@ function tabBar(tabs, chosen) {
  * @template T @param {string} base @param {T} subject
  * @param {Record<string, false | [string, (subject: T) => Promise<Content>]>} views Labels and views, by their names in the location.
  */
-async function tabbed(base, subject, views) {
+export async function tabbed(base, subject, views) {
   const tabs = Object.entries(views).flatMap(([name, tab]) =>
     tab ? { label: tab[0], view: tab[1], path: `${base}/${name}` } : [],
   );

@@ -1,5 +1,21 @@
 // Finds and restores deleted mail.
 
+import { senderPart } from "./addresses.js";
+import { call, get } from "./api.js";
+import { button, rowButton } from "./dialogs.js";
+import { box } from "./dom.js";
+import { filterField, filterForm, periodFields, selectedPeriod } from "./fields.js";
+import { folderName, formatCount, formatSize, moment, sentences } from "./format.js";
+import { ask, Conflict } from "./forms.js";
+import { counted, t } from "./language.js";
+import { announce, aside, errorNotice, hint } from "./notices.js";
+import { mayOrOwns, seesHeaders } from "./roles.js";
+import { accountPath, route } from "./route.js";
+import { filteredFolder } from "./space.js";
+import { ACTION, card, pager, table } from "./ui.js";
+
+/** @import { Account, DeletedMail } from "./types.js" */
+
 const DELETED_SHOWN_MAX = 50;
 
 /** @param {DeletedMail} found */
@@ -14,18 +30,22 @@ function restoreMail(account, filter, what) {
     title: t`Restore ${what} to ${account.address}?`,
     text: t`Messages return to the folders that they were deleted from, and count against the quota again.`,
     verb: t`Restore`,
-    action: async () => {
+    action: async (_, isRepeat) => {
       const restored = await call("POST", accountPath(account, "deleted-mail", "restore"), filter);
-      announce(t`Restored ${describeDeleted(restored)}.`);
+      const isEmpty = !restored.messages && !restored.mailboxes.length;
+      if (isEmpty && !isRepeat) throw new Conflict(t`That mail has been restored already, or has expired.`);
+      announce(t`Restored ${isEmpty ? what : describeDeleted(restored)}.`);
     },
   });
 }
 
 /** @param {Account} account */
 async function deletedList(account) {
-  const filter = { mailbox: await filteredFolder(account), ...selectedPeriod() };
+  const { sender, subject, after } = route().query;
+  const search = seesHeaders(account) ? { sender: senderPart(sender), subject: subject?.trim() || undefined } : {};
+  const filter = { mailbox: await filteredFolder(account), ...search, ...selectedPeriod() };
   /** @type {DeletedMail} */
-  const found = await get(accountPath(account, "deleted-mail"), filter);
+  const found = await get(accountPath(account, "deleted-mail"), { ...filter, below_uid: after });
   if (!found.messages && !found.mailboxes.length) {
     const advice = filter.mailbox
       ? t`A folder needs its exact, current and whole name, such as Projects/Bridge. Try again without one.`
@@ -33,17 +53,20 @@ async function deletedList(account) {
     return hint(sentences(t`No deleted mail matches.`, advice));
   }
   // Mail that is deleted after this count is not part of what gets confirmed. The times have whole seconds.
-  const last = Math.max(...[...found.latest, ...found.mailboxes].map(({ deleted }) => Date.parse(deleted)));
+  const last = Math.max(0, ...[...found.latest, ...found.mailboxes].map(({ deleted }) => Date.parse(deleted)));
   filter.before = new Date(last + 1000).toISOString();
   const what = describeDeleted(found);
   const latest = found.latest.toReversed().slice(0, DELETED_SHOWN_MAX);
+  const next = found.latest.length > latest.length ? String(latest.at(-1)?.uid) : null;
+  // A later page does not know the time of the last deletion.
+  const isFirstPage = !after;
   return [
     box(
       "notice row spread",
       t`${what} can be restored.`,
-      mayOrOwns("support") && button(t`Restore these`, () => restoreMail(account, filter, what), "primary"),
+      isFirstPage && mayOrOwns("support") && button(t`Restore these`, () => restoreMail(account, filter, what), "primary"),
     ),
-    table(found.mailboxes, "", ({ name, deleted, messages }) => ({
+    table(isFirstPage ? found.mailboxes : [], "", ({ name, deleted, messages }) => ({
       [t`Deleted folder`]: folderName(name),
       [t`Deleted`]: moment(deleted),
       [t`Messages`]: formatCount(messages),
@@ -61,13 +84,13 @@ async function deletedList(account) {
         mayOrOwns("support") &&
         rowButton(t`Restore`, subject || t`message ${uid}`, () => restoreMail(account, { uid }, counted(1, t`message|messages`))),
     })),
-    found.messages > latest.length &&
-      hint(t`These are the latest ${latest.length}. To see others, choose a folder or an earlier period.`),
+    pager({ next }),
   ];
 }
 
 /** @param {Account} account */
-async function deletedTab(account) {
-  const filter = filterForm(filterField(t`Folder`, "mailbox"), periodFields());
+export async function deletedTab(account) {
+  const search = seesHeaders(account) && [filterField(t`Sender`, "sender"), filterField(t`Subject`, "subject")];
+  const filter = filterForm(search, filterField(t`Folder`, "mailbox"), periodFields());
   return card(t`Deleted mail`, null, filter, await deletedList(account).catch(errorNotice));
 }

@@ -1,5 +1,28 @@
 // A user's own page, by task. It calls nothing outside /v1/me.
 
+import { get } from "./api.js";
+import { button } from "./dialogs.js";
+import { element, present } from "./dom.js";
+import { formatSize } from "./format.js";
+import { forwardCard, forwardTargets } from "./forward.js";
+import { historyTab } from "./history.js";
+import { exitsCard, inventoryList, inventoryOf, knownInventory } from "./inventory.js";
+import { t } from "./language.js";
+import { aside, errorNotice, paragraph } from "./notices.js";
+import { passwordTask, secureOwnAccount } from "./own_password.js";
+import { appPasswordsCard, passwordElsewhere } from "./passwords.js";
+import { runningScripts } from "./scripts.js";
+import { SITE } from "./site.js";
+import { foldersTab, spacePicture } from "./space.js";
+import { card, facts, gauge, heading, link, loaded, table, taskLink } from "./ui.js";
+import { deletedTab } from "./undelete.js";
+import { vacationCard, vacationSummary } from "./vacation.js";
+import { examine, recentLogins, verdicts } from "./verdicts.js";
+
+/** @import { Content } from "./dom.js" */
+/** @import { Icon } from "./icons.js" */
+/** @import { Account, Inventory } from "./types.js" */
+
 /** @type {Record<string, {symbol: Icon, title: string, summary: string, view: (account: Account) => Promise<Content> | Content}>} */
 const TASKS = {
   password: {
@@ -48,47 +71,6 @@ const TASKS = {
 };
 
 /** @param {Account} account */
-function newPasswordFields({ address }) {
-  const fresh = { type: "password", autocomplete: "new-password", minlength: "8" };
-  return [
-    input({ hidden: true, autocomplete: "username", value: address }),
-    field(t`Current password`, "old", { type: "password", autocomplete: "current-password" }),
-    field(t`New password`, "password", fresh, t`At least 8 characters, and not easy to guess.`),
-    field(t`Repeat the new password`, "repeated", fresh),
-  ];
-}
-
-/** @param {Values} values */
-function passwordChange({ old, password, repeated }) {
-  if (password !== repeated) throw new Error(t`The new passwords differ. Type them again.`);
-  return { current_password: old, new_password: password };
-}
-
-/** The change has ended the ticket. If no new one can be had, the login screen still reports the success. @param {Account} account @param {string} [password] */
-async function logInAgain({ address }, password) {
-  const renewed = password ? logIn(basic(address, password), { isOwner: true }) : Promise.reject();
-  await renewed.catch(() => logOut(new Error(t`The change was made. Log in again.`)));
-}
-
-/** @param {Account} account */
-function passwordTask(account) {
-  if (passwordElsewhere(account))
-    return notice("", t`Your password is managed elsewhere, so you cannot change it here.`, " ", helpLink(t`Get help`));
-  const form = actionForm({
-    text: t`Your mail programs will ask for the new password. App passwords stay valid.`,
-    fields: [scheduledNotice(account), ...newPasswordFields(account)],
-    verb: t`Change password`,
-    action: async (values) => {
-      await send({}, "POST", "/v1/me/password", { username: account.address, ...passwordChange(values) });
-      await logInAgain(account, values.password);
-      setLocation("/me");
-    },
-    done: t`Your password is changed.`,
-  });
-  return element("section", { class: "narrow" }, form);
-}
-
-/** @param {Account} account */
 function serversCard(account) {
   const jobs = { imap: t`Incoming (IMAP)`, submission: t`Outgoing (SMTP)`, pop3: t`Incoming (POP3), if IMAP is not offered` };
   const servers = Object.entries(jobs).flatMap(([protocol, job]) => {
@@ -116,27 +98,6 @@ function serversCard(account) {
 /** @param {Account} account */
 function deviceTask(account) {
   return loaded(serversCard(account), appPasswordsCard(account));
-}
-
-/** @param {Account} account @param {Inventory} inventory */
-function secureOwnAccount(account, inventory) {
-  const elsewhere = securingElsewhere(inventory);
-  ask({
-    title: t`Lock everybody else out?`,
-    text: t`All devices are logged out. Forwards, automatic replies, filters, shared folders and app passwords stop working, yours too. No mail is deleted.`,
-    fields: elsewhere || newPasswordFields(account),
-    verb: t`Secure my account`,
-    isDestructive: true,
-    action: async (values) => {
-      /** @type {Inventory} */
-      const disabled = await call("POST", "/me/secure", elsewhere ? {} : passwordChange(values));
-      await logInAgain(account, values.password);
-      const next = paragraph(
-        t`Enter the new password on your own devices. If you used the old one elsewhere, change it there too.`,
-      );
-      tell(t`Your account is secured`, next, disabledList(disabled));
-    },
-  });
 }
 
 /** @param {Account} account */
@@ -172,6 +133,7 @@ async function tasksScreen(account) {
         [t`Storage`]: !folders && gauge(usage.storage_bytes, quota.storage_bytes, formatSize),
         [t`Your other addresses`]: account.aliases.join(", "),
         [t`Forwarded to`]: forwardTargets(forward),
+        [t`Out-of-office reply`]: vacationSummary(account, findings.vacation, "/me/out-of-office"),
       }),
     ),
     element("nav", { class: "tasks", "aria-label": t`Tasks` }, tasks),
@@ -181,7 +143,7 @@ async function tasksScreen(account) {
 }
 
 /** @param {string} name @returns {Promise<Content>} */
-async function userScreen(name) {
+export async function userScreen(name) {
   /** @type {Account} */
   const account = await get("/me");
   account.inventory = await inventoryOf(account);

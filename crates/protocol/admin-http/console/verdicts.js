@@ -1,27 +1,54 @@
 // What an account's first screen concludes. A verdict says what was seen, and offers the next step; none says that all is well.
 
+import { editSendingLimit } from "./access.js";
+import { get, getOptional } from "./api.js";
+import { button } from "./dialogs.js";
+import { box, element, present } from "./dom.js";
+import { formatCount, formatSize, moment, sentences, sumOf } from "./format.js";
+import { editForward, forwardObstacle, renewForward } from "./forward.js";
+import { icon } from "./icons.js";
+import { knownInventory } from "./inventory.js";
+import { counted, rich, t } from "./language.js";
+import { errorNotice, notice, paragraph } from "./notices.js";
+import { secureOwnAccount } from "./own_password.js";
+import { secureAccount } from "./passwords.js";
+import { isOwner, may, mayOrOwns } from "./roles.js";
+import { accountPath, route, withQuery } from "./route.js";
+import { SITE } from "./site.js";
+import { emptyTrashButton, foldersOf, isTrash, withSubfolders } from "./space.js";
+import { activityOf, loginsCard, signsOfTheft } from "./theft.js";
+import { link } from "./ui.js";
+
+/** @import { Content } from "./dom.js" */
+/** @import { Icon } from "./icons.js" */
+/** @import { Mood } from "./notices.js" */
+/** @import { Activity, Sign } from "./theft.js" */
+/** @import { Account, Forward, Mailbox, Vacation } from "./types.js" */
+
 /** The time in which a used-up sending allowance returns. */
 const SENDING_REFILL_MS = 3_600_000;
 
 /**
- * @typedef {{forward: Forward, folders: Mailbox[]?, activity: Activity | Error | null, signs: Sign[]}} Findings
+ * @typedef {{forward: Forward, vacation: Vacation?, folders: Mailbox[]?, activity: Activity | Error | null, signs: Sign[]}} Findings
  * What the first screen has read. A part is `null` if the role may not see it.
  */
 
 /** @param {Account} account @returns {Promise<Findings>} */
-async function examine(account) {
+export async function examine(account) {
   const isAllowed = mayOrOwns("support");
-  const [forward, folders, activity] = await Promise.all([
+  const [forward, vacation, folders, activity] = await Promise.all([
     get(accountPath(account, "forward")),
+    getOptional(accountPath(account, "vacation")),
     isAllowed ? foldersOf(account).catch(() => null) : null,
     isAllowed ? activityOf(account).catch((/** @type {Error} */ error) => error) : null,
   ]);
-  const signs = activity && !(activity instanceof Error) ? signsOfTheft(account, activity, forward) : [];
-  return { forward, folders, activity, signs };
+  const ownAddress = isOwner() ? SITE.client : null;
+  const signs = activity && !(activity instanceof Error) ? signsOfTheft(account, activity, forward, ownAddress) : [];
+  return { forward, vacation, folders, activity, signs };
 }
 
 /** @param {Account} account @param {Findings} findings */
-function recentLogins(account, { activity, signs }) {
+export function recentLogins(account, { activity, signs }) {
   return activity instanceof Error ? errorNotice(activity) : activity && loginsCard(account, activity, signs);
 }
 
@@ -93,16 +120,17 @@ function forwardVerdicts(account, forward) {
       "forward",
       t`The forward does not reach ${address}.`,
       forward.pending?.includes(address) ? pending : inactive,
-      mayOrOwns("provision") && [
-        button(t`Edit forward`, () => editForward(account, forward)),
-        button(t`Set it again`, () => renewForward(account, address), "primary"),
-      ],
+      mayOrOwns("provision") &&
+        !forwardObstacle(account) && [
+          button(t`Edit forward`, () => editForward(account, forward)),
+          !forward.pending?.includes(address) && button(t`Set it again`, () => renewForward(account, address), "primary"),
+        ],
     ),
   );
 }
 
 /** Other screens than the first have no findings, and say only what the account itself shows. @param {Account} account @param {Findings?} findings */
-function verdicts(account, findings) {
+export function verdicts(account, findings) {
   const suspension = account.suspended_by_domain
     ? t`Its domain is suspended, which only the site can change.`
     : t`An administrator can resume it under Settings.`;

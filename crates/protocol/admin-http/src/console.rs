@@ -8,8 +8,9 @@ use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY}
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use axum::{Json, Router};
+use axum::{Extension, Json, Router};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use http_server::Origin;
 use oauth::{AuthorizationCode, ConsoleClient};
 use sasl::Secret;
 use serde::{Deserialize, Serialize};
@@ -21,40 +22,8 @@ use crate::problem::Problem;
 use crate::role::Shared;
 
 const STYLE: &str = include_str!("../console/style.css");
-const SCRIPT: &str = concat!(
-    include_str!("../console/dom.js"),
-    include_str!("../console/language.js"),
-    include_str!("../console/format.js"),
-    include_str!("../console/api.js"),
-    include_str!("../console/icons.js"),
-    include_str!("../console/ui.js"),
-    include_str!("../console/forms.js"),
-    include_str!("../console/ticket.js"),
-    include_str!("../console/oidc.js"),
-    include_str!("../console/login.js"),
-    include_str!("../console/confirmation.js"),
-    include_str!("../console/history.js"),
-    include_str!("../console/theft.js"),
-    include_str!("../console/passwords.js"),
-    include_str!("../console/access.js"),
-    include_str!("../console/settings.js"),
-    include_str!("../console/undelete.js"),
-    include_str!("../console/removals.js"),
-    include_str!("../console/campaigns.js"),
-    include_str!("../console/space.js"),
-    include_str!("../console/verdicts.js"),
-    include_str!("../console/lifecycle.js"),
-    include_str!("../console/account.js"),
-    include_str!("../console/user.js"),
-    include_str!("../console/members.js"),
-    include_str!("../console/teams.js"),
-    include_str!("../console/tokens.js"),
-    include_str!("../console/lists.js"),
-    include_str!("../console/domain.js"),
-    include_str!("../console/home.js"),
-    include_str!("../console/search.js"),
-    include_str!("../console/main.js"),
-);
+/// The modules of `console`, which `build.rs` joins.
+const SCRIPT: &str = include_str!(concat!(env!("OUT_DIR"), "/script.js"));
 /// The files of `console/languages`, which `build.rs` joins.
 const LANGUAGES: &str = include_str!(concat!(env!("OUT_DIR"), "/languages.json"));
 
@@ -140,18 +109,21 @@ pub(crate) fn routes(shared: &Shared) -> Router<Arc<Shared>> {
     let Some(options) = shared.options.console.clone().map(Arc::new) else {
         return Router::new();
     };
-    let page = get(async move |State(shared): State<Arc<Shared>>| page(&shared, &options).await);
+    let page = get(async move |State(shared): State<Arc<Shared>>, Extension(origin): Extension<Origin>| {
+        page(&shared, &options, &origin).await
+    });
     Router::new()
         .route("/console", page.clone())
         .route("/console/", page)
         .route("/console/code", post(redeem_code))
 }
 
-async fn page(shared: &Shared, options: &ConsoleOptions) -> Response {
+async fn page(shared: &Shared, options: &ConsoleOptions, origin: &Origin) -> Response {
     let (provider, origins) = describe_provider(shared).await.unzip();
     let site = json!({
         "selfService": shared.options.self_service,
         "isDemo": shared.topology().is_ok_and(|known| known.api_tokens.values().any(|token| token.name == DEMO_TOKEN)),
+        "client": origin.client.address.to_string(),
         "name": options.name,
         "logo": options.logo,
         "helpUrl": options.help_url,

@@ -1,4 +1,16 @@
-// The operator's home page: the state of the cluster. It changes nothing.
+// Draws the state of the cluster, which is the operator's home page.
+
+import { box, element } from "./dom.js";
+import { formatAge, formatCount, formatPercent, formatSize, formatSpan, joined, moment } from "./format.js";
+import { icon } from "./icons.js";
+import { counted, LOCALE, rich, t } from "./language.js";
+import { badge, hint, notice, paragraph } from "./notices.js";
+import { bar, card, facts, table, tile, titleBar } from "./ui.js";
+
+/** @import { Mood } from "./notices.js" */
+/** @import { Cluster, Site, StorageNode } from "./types.js" */
+
+/** @typedef {{site: Site, time: number, story: Element | false}} Snapshot What a node has said, and when it was asked. */
 
 /** @type {Record<string, [Mood, string]>} */
 const NODE_STATES = {
@@ -24,8 +36,8 @@ function english(text) {
 }
 
 /** @param {Cluster} cluster */
-function verdict({ findings, nodes }) {
-  const problems = findings.map(({ text, advice, command, on }) =>
+function findingBoxes({ findings }) {
+  return findings.map(({ text, advice, command, on }) =>
     box(
       "notice problem stack",
       element("strong", {}, english(text)),
@@ -33,15 +45,37 @@ function verdict({ findings, nodes }) {
       paragraph(on && t`On ${on}: `, element("code", {}, command)),
     ),
   );
-  if (problems.length) return problems;
-  const single = nodes.length === 1 && t`It has a single node, whose disk holds the only copy of the mail.`;
-  return [notice("ok", element("strong", {}, t`All is well.`), " ", single)];
 }
 
 /** @param {Cluster} cluster */
-function outage({ unavailable_percent: share }) {
-  const text = share && t`About ${formatPercent(share)} of the accounts cannot log in or receive mail now.`;
-  return Boolean(text) && notice("problem", element("strong", {}, text || null));
+function allIsWell({ nodes }) {
+  const single = nodes.length === 1 && t`It has a single node, whose disk holds the only copy of the mail.`;
+  return notice("ok", element("strong", {}, t`All is well.`), " ", single);
+}
+
+/** Says how many users have no mail, if any. @param {Cluster} cluster */
+export function outageText({ unavailable_percent: share }) {
+  if (share === null) return t`Users cannot log in or receive mail now, unless the nodes that this one cannot reach still run.`;
+  return share > 0 && t`About ${formatPercent(share)} of the accounts cannot log in or receive mail now.`;
+}
+
+/** @param {Cluster} cluster */
+function consoleLinks({ nodes }) {
+  const links = nodes.flatMap(({ name, console_url: url }) =>
+    url && URL.parse(url)?.origin !== location.origin ? [" ", element("a", { href: `${url}#/cluster` }, name)] : [],
+  );
+  return nodes.length > 1 && links.length > 0 && hint(t`This page on another node:`, links);
+}
+
+/** Tells an old snapshot from the present state. @param {Snapshot} snapshot @param {unknown} failure */
+function ageNotice({ site, time }, failure) {
+  const age = rich`This view is from ${moment(new Date(time).toISOString())}, and may no longer be true.`;
+  const cause = failure instanceof Error ? failure.message : t`This node has not answered since.`;
+  return box(
+    "notice warning stack",
+    paragraph(element("strong", { role: "alert" }, age), " ", cause),
+    consoleLinks(site.cluster),
+  );
 }
 
 /** @param {Site} site */
@@ -89,7 +123,7 @@ function nodeBox(node, { nodes }) {
 /** Draws the nodes inside their zones, which fail together. @param {Cluster} cluster */
 function zonesPicture(cluster) {
   const placeOf = (/** @type {StorageNode} */ { site, zone }) => joined(cluster.second_site && site, zone && t`Zone ${zone}`);
-  const zones = Array.from(grouped(cluster.nodes, placeOf)).sort(([one], [other]) => one.localeCompare(other, LOCALE));
+  const zones = Array.from(Map.groupBy(cluster.nodes, placeOf)).sort(([one], [other]) => one.localeCompare(other, LOCALE));
   const boxes = zones.map(([place, nodes]) =>
     box(
       place && "zone",
@@ -120,37 +154,9 @@ function changesCard({ moves, splits }) {
   return Boolean(moving || splitting) && card(t`Moves and splits`, null, moving, splitting);
 }
 
-/** The demo's customers with a problem, as far as they still exist. */
-async function storyCard() {
-  /** @type {[string, Icon, string][]} */
-  const story = [
-    ["luc.bernard@brasserie.example", "shield", t`A thief has guessed his password. Secure the account.`],
-    ["ines.costa@studio.example", "pie", t`Her account is full. Find out what takes the space.`],
-    ["anne.martin@brasserie.example", "undo", t`She has deleted mail by mistake. Get it back.`],
-  ];
-  const exists = (/** @type {string} */ address) => getVisible(pathOf("accounts", address)).then(Boolean, () => false);
-  const shared = "orders@brasserie.example";
-  const campaign = withQuery("/remove-mail", { subject: "verify your mailbox" });
-  const links = [
-    ...story.map(
-      async ([address, symbol, text]) => (await exists(address)) && taskLink(pathOf("find", address), symbol, address, text),
-    ),
-    exists("mayor@town.example").then(
-      (isThere) =>
-        isThere && may("site") && taskLink(campaign, "remove", t`A phishing campaign`, t`Remove it, and spare the real letter.`),
-    ),
-    exists(shared).then(
-      (isThere) =>
-        isThere && taskLink(pathOf("accounts", shared, "access"), "people", shared, t`Two colleagues share it. Add a third.`),
-    ),
-  ];
-  const found = present(await Promise.all(links));
-  return found.length > 0 && card(t`Try the help desk`, null, box("tasks story", found));
-}
-
-async function homeScreen() {
-  /** @type {Site} */
-  const site = await get("/site");
+/** @param {Snapshot} snapshot @param {boolean} isOld @param {unknown} failure Of the last attempt to refresh it. */
+export function clusterView(snapshot, isOld, failure) {
+  const { site, time, story } = snapshot;
   const { cluster } = site;
   const size = joined(
     counted(cluster.nodes.length, t`node|nodes`),
@@ -158,14 +164,20 @@ async function homeScreen() {
     counted(cluster.groups, t`group|groups`),
   );
   const problems = cluster.findings.length;
+  const outage = outageText(cluster);
+  const state = isOld
+    ? badge("warning", t`Out of date`)
+    : problems > 0 && badge("problem", counted(problems, t`problem|problems`));
   return [
-    titleBar(t`Cluster`, problems > 0 && badge("problem", counted(problems, t`problem|problems`))),
-    outage(cluster),
-    ...verdict(cluster),
+    titleBar(t`Cluster`, state),
+    isOld && ageNotice(snapshot, failure),
+    !isOld && outage && notice("problem", element("strong", {}, outage)),
+    ...findingBoxes(cluster),
+    !isOld && !outage && !problems && allIsWell(cluster),
     figures(site),
-    SITE.isDemo && !problems && (await storyCard()),
-    card(t`Storage nodes`, cluster.nodes.length > 1 && hint(size), zonesPicture(cluster)),
+    !problems && story && story.cloneNode(true),
+    card(t`Storage nodes`, cluster.nodes.length > 1 && hint(size), zonesPicture(cluster), !isOld && consoleLinks(cluster)),
     changesCard(cluster),
-    hint(rich`Checked at ${moment(new Date().toISOString())}.`),
+    hint(rich`Checked at ${moment(new Date(time).toISOString())}.`),
   ];
 }
