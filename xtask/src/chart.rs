@@ -131,6 +131,7 @@ fn json_kind(option: &settings::OptionInfo) -> String {
         )
     };
     match form.split([',', ':']).next().unwrap_or_default() {
+        "true or false" if or_word == "|auto" => "{\"enum\": [true, false, \"auto\"]}".to_owned(),
         "true or false" => "{\"type\": \"boolean\"}".to_owned(),
         "list of" => "{\"type\": [\"array\", \"string\"]}".to_owned(),
         "size" => measured("B|KiB|MiB|GiB|TiB"),
