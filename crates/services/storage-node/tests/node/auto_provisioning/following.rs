@@ -208,21 +208,23 @@ async fn sessions_of_a_leaver_end_once_the_source_has_answered() {
     let session_of = async |user: &str| {
         let login = log_in(&router, user, PASSWORD).await.expect("a response").expect("a login");
         let notices = NodeLogin::notices(&world.first_running().node, &login.caller()).await;
-        notices.expect("notices").any(async |notice| matches!(notice, SessionNotice::Ended(_)))
+        notices
+            .expect("notices")
+            .filter(|notice| std::future::ready(matches!(notice, SessionNotice::Ended(_))))
     };
     let work = async {
-        let (mut anna, mut ed) = (Box::pin(session_of(ANNA).await), Box::pin(session_of(ED).await));
+        let (mut anna, mut ed) = (session_of(ANNA).await, session_of(ED).await);
         source.publish([person(1, ANNA, &[])]);
         for (is_unreachable, expected) in [(true, None), (false, Some(ED))] {
             *source.is_unreachable.lock() = is_unreachable;
             let ended = tokio::select! {
-                _ = &mut anna => Some(ANNA),
-                true = &mut ed => Some(ED),
+                _ = anna.next() => Some(ANNA),
+                Some(_) = ed.next() => Some(ED),
                 () = tokio::time::sleep(Duration::from_mins(21)) => None,
             };
             assert_eq!(ended, expected);
         }
-        assert!(tokio::time::timeout(Duration::from_mins(21), anna).await.is_err());
+        assert!(tokio::time::timeout(Duration::from_mins(21), anna.next()).await.is_err());
     };
     world.with_maintenance(Box::pin(work)).await;
 }
