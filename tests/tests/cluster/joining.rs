@@ -125,6 +125,7 @@ fn standalone_server_grows_into_a_cluster_that_keeps_its_mail_and_rotates_its_ca
     let for_front = first.expect("node invite mail-1 --role mail", "", 0, "mail-1");
     assert!(first.read("facteur.toml").starts_with("# Written by the operator."));
     second.expect("join", &for_second, 69, "restarted");
+    wait::until("the audit line", || standalone.output().contains("node_invite").then_some(()));
     stop(standalone);
     first.expect("join", &for_second, 65, "has accounts or domains; nothing was changed");
     let mut inviter = first.start();
@@ -152,7 +153,7 @@ fn standalone_server_grows_into_a_cluster_that_keeps_its_mail_and_rotates_its_ca
     wait::until("three voters", || {
         first.run("cluster status", "").text().starts_with("All is well").then_some(())
     });
-    assert!(["node_invite", "node_join"].iter().all(|action| inviter.output().contains(action)));
+    assert!(inviter.output().contains("node_join"));
 
     let take = |step: &str| {
         let line = format!("pki replace authority {step}");

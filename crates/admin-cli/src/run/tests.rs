@@ -326,8 +326,9 @@ async fn destructive_commands_confirm_consistently() {
     let program = Program::command();
     let commands = program.get_subcommands().flat_map(clap::Command::get_subcommands);
     let asks = |command: &&clap::Command| command.get_arguments().any(|argument| argument.get_id() == "yes");
-    // `offload resume --force` needs a bucket, `backup claim` a backup, and four commands a second site. The system tests have these.
-    assert_eq!(commands.filter(asks).count(), CONFIRMING_COMMANDS.len() + 6);
+    // `offload resume --force` needs a bucket, `backup claim` a backup, `node invite` a settings file, and four commands a second
+    // site. The system tests have these.
+    assert_eq!(commands.filter(asks).count(), CONFIRMING_COMMANDS.len() + 7);
     for (command, word, unasked) in CONFIRMING_COMMANDS {
         assert_eq!(exit_code(command, &[word]).await, None, "{command}");
         assert_eq!(exit_code(command, &["no"]).await.as_deref(), Some("65"), "{command}");

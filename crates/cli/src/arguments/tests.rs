@@ -13,6 +13,7 @@ use super::*;
 const COMMANDS: &str = "\
 serve
 demo
+join
 config: check show sample reference
 pki: init issue renew replace secret
 sieve: test check list get put* activate deactivate delete*
@@ -49,7 +50,7 @@ session: list kick
 queue: list show import retry remove*
 token: add list revoke
 cluster: init status members finalize-upgrade
-node: add cordon uncordon drain decommission* replace*
+node: invite* refuse add cordon uncordon drain decommission* replace*
 group: list show transfer-leader unpin add move-slots* cancel-moves show-text-index rebuild-text-index move
 layout: plan apply* watch pause resume
 site: status add switchover* takeover* finish* remove*";

@@ -166,10 +166,10 @@ async fn untouched_cluster_runs_for_three_years_and_a_host_that_was_off_joins_ag
     let mut cluster = Cluster::new();
     let installed = fs::read(cluster.directory("mail-2").join("proxy-mail-2.pem")).expect("read");
     let off = cluster.join_mail_host("mail-3");
-    for day in (0..=1_100).step_by(50) {
+    for day in (0..=1_120).step_by(70) {
         cluster.day.store(day, Ordering::Relaxed);
         cluster.exchange().await;
-        if day == 400 {
+        if day == 420 {
             assert!(!connects(&off, &cluster.processes[0]).await);
             let who = off.tls.identity();
             let request = off.certificates.renew_request(&who.node).expect("a request");

@@ -22,7 +22,7 @@ use super::block_on;
 const CLEARING_FILE: &str = "join.clearing";
 
 /// What a server keeps in the directory. The first two make it that of a storage node. Anything else may be the operator's.
-const SERVER_ENTRIES: [&str; 16] = [
+const SERVER_ENTRIES: &[&str] = &[
     "disk",
     "layout",
     "placement",
@@ -39,6 +39,10 @@ const SERVER_ENTRIES: [&str; 16] = [
     "clock",
     "clock-unproven",
     "issued",
+    "tables.ahead",
+    "keys.rotate",
+    "backup-directory",
+    "backup-examined",
 ];
 
 /// Fails if a server runs at `socket` that has accounts, so that `join` does not even stop it.
