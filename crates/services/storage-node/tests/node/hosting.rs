@@ -14,8 +14,9 @@ use crate::customers::new_account;
 use crate::delivery::resolve;
 use crate::domains::domain;
 use crate::forwards::forward;
+use crate::slots_fixture::until;
 use crate::support::{PASSWORD, address, by_address};
-use crate::teams::{ANNA, BEN, HOUR, INFO, Office};
+use crate::teams::{ANNA, BEN, INFO, Office};
 
 const PROVIDER: &str = "large.example";
 const USER: &str = "dan@large.example";
@@ -83,8 +84,16 @@ async fn first_customer_inherits_no_alias_unless_the_site_says_so() {
     assert!(is_hosted(&office, "small.example").await);
 }
 
+/// Returns an office whose router knows the feature level.
+async fn office_with(identities: Arc<dyn sasl::IdentitySource>) -> Office {
+    let options = WorldOptions { groups: 3, has_topology: true, ..WorldOptions::single(3) };
+    let office = Office::in_world(&options, |machine| machine.identities = identities).await;
+    until("the topology", async || office.router.topology()?.known().get()).await;
+    office
+}
+
 async fn office_without_source() -> Office {
-    Office::with(|machine| machine.identities = Arc::new(sasl::StoredAccounts)).await
+    office_with(Arc::new(sasl::StoredAccounts)).await
 }
 
 async fn remove(office: &Office, user: &str, retention: Duration) {
@@ -132,10 +141,19 @@ async fn domain_stays_hosted_until_its_removed_accounts_and_aliases_are_gone() {
     remove(&office, STRANGER, Duration::ZERO).await;
     assert!(is_hosted(&office, PROVIDER).await);
     office.world.add_account(USER, PASSWORD).await.expect("an account");
-    remove(&office, USER, HOUR).await;
+    let retention = Duration::from_secs(30);
+    remove(&office, USER, retention).await;
     office.router.alias_remove(&address("anna@large.example")).await.expect("removed");
     assert!(is_hosted(&office, PROVIDER).await);
-    office.wait(50 * HOUR).await;
+    tokio::time::sleep(retention).await;
+    let node = &office.world.first_running().node;
+    until("the purge", async || {
+        node.purge_due_accounts(&office.router, &office.router.groups())
+            .await
+            .ok()
+            .filter(|purged| *purged > 0)
+    })
+    .await;
     assert!(!is_hosted(&office, PROVIDER).await);
 }
 
@@ -143,7 +161,7 @@ async fn domain_stays_hosted_until_its_removed_accounts_and_aliases_are_gone() {
 async fn configured_domain_or_identity_source_keeps_the_hosting() {
     let configured = office_without_source().await;
     configured.router.domain_add(&domain(PROVIDER), DomainSettings::default()).await.expect("added");
-    for office in [configured, Office::new().await] {
+    for office in [configured, office_with(Arc::new(FakeSource::default())).await] {
         office.world.add_account(USER, PASSWORD).await.expect("an account");
         remove(&office, USER, Duration::ZERO).await;
         assert!(is_hosted(&office, PROVIDER).await);

@@ -62,8 +62,15 @@ impl Office {
     }
 
     pub(crate) async fn with(adjust: impl FnOnce(&mut simulation::Machine)) -> Self {
+        Self::in_world(&WorldOptions { groups: 3, ..WorldOptions::single(3) }, adjust).await
+    }
+
+    pub(crate) async fn in_world(
+        options: &WorldOptions,
+        adjust: impl FnOnce(&mut simulation::Machine),
+    ) -> Self {
         let (smarthost, source) = (FakeSmarthost::default(), Arc::new(FakeSource::default()));
-        let mut world = World::new(&WorldOptions { groups: 3, ..WorldOptions::single(3) });
+        let mut world = World::new(options);
         world.send_through(&(Arc::new(smarthost.clone()) as _));
         world.filter_deliveries(&(filter(&[]) as _));
         let name = world.names()[0].clone();

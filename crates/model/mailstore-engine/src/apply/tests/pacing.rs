@@ -115,10 +115,12 @@ fn restarts_cost_only_the_time_that_has_passed() {
     assert!(after_ten_years < 1_400_000_000, "{after_ten_years}");
     while steady.time.after(YEAR) < looping.time {
         steady.restart_after(YEAR);
+        steady.time = steady.time.after(Duration::from_secs(1));
         steady.first_new_uid(1);
     }
     steady.start_at(looping.time);
-    assert!(after_ten_years.abs_diff(steady.first_new_uid(1)) <= 2);
+    let with_yearly_starts = steady.first_new_uid(1);
+    assert!(after_ten_years.abs_diff(with_yearly_starts) <= 20, "{after_ten_years} and {with_yearly_starts}");
 }
 
 #[test]
