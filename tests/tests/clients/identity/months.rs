@@ -99,6 +99,10 @@ impl Site<'_> {
                 }
             }
         }
+        // A team's deferred copies would wait five minutes. For any other address, the command fails or does nothing.
+        for to in addresses {
+            drop(self.server.administer(&["queue", "retry", to], ""));
+        }
         for person in &self.people {
             let own = self.accepted.iter().filter(|(_, users)| users.contains(&person.number));
             let expected: BTreeSet<_> = own.map(|(subject, _)| subject.clone()).collect();
