@@ -99,10 +99,8 @@ impl Site<'_> {
                 }
             }
         }
-        // A team's deferred copies would wait five minutes. For any other address, the command fails or does nothing.
-        for to in addresses {
-            drop(self.server.administer(&["queue", "retry", to], ""));
-        }
+        // A team's deferred copies would wait five minutes.
+        self.server.admin_ok(&["queue", "retry"]);
         for person in &self.people {
             let own = self.accepted.iter().filter(|(_, users)| users.contains(&person.number));
             let expected: BTreeSet<_> = own.map(|(subject, _)| subject.clone()).collect();
