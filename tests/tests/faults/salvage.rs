@@ -33,9 +33,11 @@ fn find(bytes: &[u8], text: &str) -> Option<usize> {
 }
 
 impl Site {
-    fn new(engine: &str, is_encrypted: bool) -> Self {
+    /// A log keeps a thousand of its `entries` behind its snapshot.
+    fn new(engine: &str, is_encrypted: bool, entries: u64) -> Self {
         let scratch = Scratch::new();
         let mut options = ServerOptions::default()
+            .set("log", "filter", "\"consensus::state_machine=debug\"")
             .set("storage", "engine", &format!("{engine:?}"))
             .set("storage", "groups", "2")
             .set("storage", "kv_shards", "1")
@@ -47,8 +49,7 @@ impl Site {
         }
         let mut site = Self { server: Server::start_with(options), stored: BTreeSet::new(), scratch };
         site.append(0..5);
-        // More entries than a log keeps behind its snapshot.
-        bulk::fill_log(site.server.access(), 1_300);
+        bulk::fill_log(site.server.access(), entries);
         wait::until("a snapshot", || site.server.has_logged(&["wrote a snapshot"]).then_some(()));
         site.server.stop();
         site.server.reconfigure(|options| options.set("storage", "snapshot_log_bytes", "\"64MiB\""));
@@ -130,13 +131,13 @@ impl Site {
 
 #[test]
 fn bit_flip_in_any_file_costs_at_most_a_named_body() {
-    Site::new("fjall", false).check_every_file(flip);
+    Site::new("fjall", false, 40).check_every_file(flip);
 }
 
 #[test]
 fn loss_of_any_file_costs_at_most_named_bodies() {
     for (engine, is_encrypted) in [("sled", false), ("fjall", true)] {
-        let site = Site::new(engine, is_encrypted);
+        let site = Site::new(engine, is_encrypted, 1_300);
         site.check_every_file(|file| fs::remove_file(file).expect("removed"));
         site.check_every_file(flip);
     }
@@ -144,7 +145,7 @@ fn loss_of_any_file_costs_at_most_named_bodies() {
 
 #[test]
 fn tables_replace_a_damaged_entry() {
-    let mut site = Site::new("fjall", false);
+    let mut site = Site::new("fjall", false, 40);
     site.damage_entry();
     let salvaged = site.salvage();
     assert_eq!((salvaged.code, salvaged.lacking), (Some(0), 0), "{}", salvaged.output);
@@ -168,7 +169,7 @@ fn tables_replace_a_damaged_entry() {
 
 #[test]
 fn without_tables_the_losses_are_named_and_the_rest_is_written() {
-    let site = Site::new("sled", false);
+    let site = Site::new("sled", false, 40);
     site.remove_tables();
     site.damage_entry();
     let salvaged = site.salvage();

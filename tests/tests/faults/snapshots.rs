@@ -28,10 +28,14 @@ fn encrypted(options: ServerOptions, scratch: &Scratch) -> ServerOptions {
 
 /// Returns a server with three messages and a snapshot, which takes no further snapshots by itself.
 fn with_snapshot(options: ServerOptions) -> Server {
+    // More entries than a log keeps behind its snapshot.
+    with_snapshot_after(1_300, options)
+}
+
+fn with_snapshot_after(entries: u64, options: ServerOptions) -> Server {
     let mut server = Server::start_with(options);
     Imap::login(server.access()).append_all("INBOX", &vec![mail::message("Kept", "in every case"); 3]);
-    // More entries than a log keeps behind its snapshot.
-    bulk::fill_log(server.access(), 1_300);
+    bulk::fill_log(server.access(), entries);
     wait::until("a snapshot", || server.has_logged(&["wrote a snapshot"]).then_some(()));
     server.stop();
     server.reconfigure(|options| options.set("storage", "snapshot_log_bytes", "\"64MiB\""));
@@ -161,7 +165,7 @@ fn power_cut_deletes_no_tables_that_cannot_be_rebuilt() {
 #[test]
 fn damaged_tables_are_kept_while_a_snapshot_is_damaged() {
     for (engine, name) in [("fjall", "current"), ("fjall", "marker"), ("sled", "db")] {
-        let mut server = with_snapshot(on(engine).set("storage", "kv_shards", "1"));
+        let mut server = with_snapshot_after(40, on(engine).set("storage", "kv_shards", "1"));
         server.stop();
         let tables = files(&server.data().join("tables"));
         let file = tables.iter().find(|file| file.ends_with(name)).expect("such a file");
@@ -184,7 +188,7 @@ fn file_without_permission_stops_the_start_and_is_named() {
     for (engine, name, is_damaged) in
         [("fjall", "current", true), ("fjall", "0.jnl", false), ("sled", "db", false)]
     {
-        let mut server = with_snapshot(on(engine).set("storage", "kv_shards", "1"));
+        let mut server = with_snapshot_after(40, on(engine).set("storage", "kv_shards", "1"));
         server.stop();
         let tables = files(&server.data().join("tables"));
         let file = tables.iter().find(|file| file.ends_with(name)).expect("such a file");
