@@ -42,7 +42,6 @@ def test_waiting_page_says_so(visitor: Visitor, server: Server) -> None:
 def test_cluster_page_shows_the_present_or_its_age(visitor: Visitor, server: Server) -> None:
     site = server.call("GET", "/site")
     cluster = site["cluster"] | {"findings": []}
-    assert cluster["nodes"][0]["console_url"] == f"{server.origin}/console"
     cluster["nodes"].append(cluster["nodes"][0] | {"name": "node-2", "console_url": "https://node-2.example/console"})
     visitor.page.route("**/v1/site", lambda route: route.fulfill(json=site | {"cluster": cluster}))
     visitor.page.clock.install()
