@@ -112,7 +112,7 @@ impl MemoryBudget {
             given => given,
         };
         let (_, cache_factor) = engine_memory(engine);
-        let hash_threads = hash_threads(settings, bytes, cpus);
+        let hash_threads = hash_threads(settings, bytes.saturating_sub(extractors * EXTRACTION_BYTES), cpus);
         let hashing = settings.auth.argon2_memory.bytes() * u64::from(hash_threads);
         let fixed = base_with(engine) + storage * (hashing + log_cache_bytes(bytes));
         let sixteenth = bytes.saturating_sub(fixed) / 16;
