@@ -128,7 +128,6 @@ impl Run {
         let machine = world.machine_mut(MACHINE);
         machine.mutation = options.mutation;
         machine.options.node.blob_grace = BLOB_GRACE;
-        machine.options.node.may_be_put_back = true;
         Self { fixture: Fixture::new(world, history, random, options.accounts) }
     }
 
