@@ -43,13 +43,19 @@ struct SiteRules {
     defaults: AccountDefaults,
     delimiters: Delimiters,
     master_separator: Option<char>,
+    confirms_addresses: bool,
 }
 
 impl AccountRouter {
     /// Returns a router that acts for the site.
     #[must_use]
     pub fn new(router: Router, defaults: AccountDefaults) -> Self {
-        let rules = SiteRules { defaults, delimiters: Delimiters::default(), master_separator: None };
+        let rules = SiteRules {
+            defaults,
+            delimiters: Delimiters::default(),
+            master_separator: None,
+            confirms_addresses: true,
+        };
         Self {
             router,
             rules: Arc::new(rules),
@@ -71,6 +77,13 @@ impl AccountRouter {
     #[must_use]
     pub fn with_master_separator(mut self, separator: Option<char>) -> Self {
         Arc::make_mut(&mut self.rules).master_separator = separator;
+        self
+    }
+
+    /// Takes every address for that of its recorded account. An administrator's certificate may not ask a node's identity source.
+    #[must_use]
+    pub fn without_identity_source(mut self) -> Self {
+        Arc::make_mut(&mut self.rules).confirms_addresses = false;
         self
     }
 
@@ -99,6 +112,10 @@ impl AccountRouter {
 
     pub(crate) fn account_defaults(&self) -> &AccountDefaults {
         &self.rules.defaults
+    }
+
+    pub(crate) fn confirms_addresses(&self) -> bool {
+        self.rules.confirms_addresses
     }
 
     pub(crate) fn master_separator(&self) -> Option<char> {

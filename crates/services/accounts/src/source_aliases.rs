@@ -21,6 +21,9 @@ impl AccountRouter {
     pub(crate) async fn confirm(&self, record: &AddressRecord) -> Result<Confirmation, StoreError> {
         let address = &record.address;
         let holder = record.account;
+        if !self.confirms_addresses() {
+            return Ok(Confirmation::Holder(holder));
+        }
         match self
             .at_leader(holder, |node| async move { node.confirm_holder(address, Some(holder)).await })
             .await

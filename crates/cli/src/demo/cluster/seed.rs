@@ -50,7 +50,7 @@ pub fn context(layout: &DemoLayout, of_proxy: Settings) -> Result<ProcessContext
 ///
 /// Fails if the cluster does not come up or rejects a request.
 pub async fn seed(context: &ProcessContext, admin_socket: Option<&Path>) -> Result<String, Failure> {
-    let router = connections::router(context, Role::Admin, None)?;
+    let router = connections::router(context, Role::Admin, None)?.without_identity_source();
     await_leaders(context, &router).await?;
     health::wait(admin_socket).await;
     let password = account::password(&context.data)?;
