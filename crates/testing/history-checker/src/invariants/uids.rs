@@ -132,7 +132,11 @@ fn bounded(round: &CheckInput<'_>, mailbox: Mailbox, (next, record): (u64, usize
         .iter()
         .filter(|open| open.sources.iter().any(|source| source.mailbox.account == mailbox.account));
     let open: usize = open.map(|open| open.sources.len()).sum();
-    let most = begin + u64::try_from(given.len() + unnamed + open).unwrap_or(u64::MAX);
+    // After a start, a standalone server skips UIDs, but only up to a message that it adds.
+    let known = given.iter().copied().chain(facts.seen.iter().map(|seen| seen.key));
+    let highest = known.filter(|key| key.mailbox == mailbox).map(|key| u64::from(key.uid)).max();
+    let explained = (begin + given.len() as u64).max(highest.map_or(0, |uid| uid + 1));
+    let most = explained + (unnamed + open) as u64;
     if next > most {
         findings.add(
             4,
