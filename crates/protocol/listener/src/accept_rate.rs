@@ -69,6 +69,8 @@ struct Counts {
     refused_at_once: u32,
     logins_decided: u32,
     logins_refused: u32,
+    /// Whether a listener had more connections than turns.
+    has_excess: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -108,6 +110,11 @@ impl AcceptRate {
         let wait = state.bucket.wait(cost, age);
         state.bucket.take(cost, age);
         now + wait
+    }
+
+    /// Records that a listener keeps connections waiting, or drops SYNs.
+    pub(crate) fn note_excess(&self) {
+        self.state.lock().counts.has_excess = true;
     }
 
     pub(crate) fn count(&self, arrival: Arrival) {
@@ -191,7 +198,8 @@ impl Period {
     /// Returns whether the listeners have accepted nearly as much as they may, so that more connections are likely to wait.
     fn has_reached(&self, limit: u32) -> bool {
         // While a long queue is worked off, the listeners themselves may get no turn.
-        self.per_second(self.counts.accepted.max(self.counts.greeted)) >= percent(limit, 75)
+        self.counts.has_excess
+            || self.per_second(self.counts.accepted.max(self.counts.greeted)) >= percent(limit, 75)
     }
 
     fn per_second(&self, count: u32) -> u32 {

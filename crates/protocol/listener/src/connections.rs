@@ -93,6 +93,7 @@ impl Connections {
                     let (stream, peer) = next_connection(listener).await;
                     backlog.push(stream, peer);
                 } else {
+                    rate.note_excess();
                     let refill = Instant::now() + REFILL_INTERVAL;
                     sleep_until(turn.map_or(refill, |turn| turn.min(refill))).await;
                 }

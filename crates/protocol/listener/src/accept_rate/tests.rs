@@ -128,3 +128,10 @@ fn limit_follows_a_queue_for_the_cpu_that_refuses_nobody_yet() {
     assert_eq!(next(100, 2000), Some(1500), "the queue is worked off");
     assert_eq!(next(100, 100), None, "the wave has passed");
 }
+
+#[test]
+fn limit_stays_while_a_starved_listener_keeps_connections_waiting() {
+    let counts = Counts { accepted: 4, greeted: 4, has_excess: true, ..Counts::default() };
+    let period = Period { counts, length: SECOND, late: LATE_MAX * 2 };
+    assert_eq!(period.next_limit(Some(RATE_MIN)), Some(RATE_MIN));
+}
