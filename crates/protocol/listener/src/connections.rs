@@ -24,6 +24,8 @@ use crate::stream::ByteStream;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How often a listener whose connections wait for their turn empties the kernel's backlog. Waking for each SYN would cost more.
 const REFILL_INTERVAL: Duration = Duration::from_millis(25);
+/// A listener lets the other tasks run after starting this many connections, so that a wave waits where it is cheap to turn away.
+const BATCH_MAX: usize = 128;
 /// Timeout for a load balancer's PROXY header, which it sends in its first packet.
 const PROXY_HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of concurrent rejection replies, each of which may cost a TLS handshake. Further clients are
@@ -95,15 +97,21 @@ impl Connections {
                 } else {
                     rate.note_excess();
                     let refill = Instant::now() + REFILL_INTERVAL;
-                    sleep_until(turn.map_or(refill, |turn| turn.min(refill))).await;
+                    match turn {
+                        Some(turn) => sleep_until(turn.min(refill)).await,
+                        None if backlog.is_empty() => sleep_until(refill).await,
+                        None => tokio::task::yield_now().await,
+                    }
                 }
                 backlog.refill(rate.limit());
                 if backlog.is_empty() {
                     turn = None;
                 }
-                while !backlog.is_empty()
-                    && *turn.get_or_insert_with(|| rate.reserve_turn()) <= Instant::now()
-                {
+                for _ in 0..BATCH_MAX {
+                    if backlog.is_empty() || *turn.get_or_insert_with(|| rate.reserve_turn()) > Instant::now()
+                    {
+                        break;
+                    }
                     turn = None;
                     if let Some((stream, peer)) = backlog.pop() {
                         serve(stream, peer);
