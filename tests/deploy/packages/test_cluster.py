@@ -95,8 +95,10 @@ def set_up_mail_host(podman: Podman, machines: dict[str, Machine], repository: P
     for machine in machines.values():
         machine.run("systemctl", "restart", "facteur")
     host.run("debconf-set-selections", text=POSTFIX)
+    # The copied system has no PAM configuration, which the package's `adduser` needs.
+    host.run("useradd", "--system", "--user-group", "--badname", "_rspamd")
     for package in ["ssl-cert", "postfix", "rspamd"]:
-        host.run("dpkg-reconfigure", "--frontend=noninteractive", package)
+        host.run("dpkg-reconfigure", "--force", "--frontend=noninteractive", package)
     # There is no DNS to wait for.
     options = "dns { timeout = 0.1s; retransmits = 1; }\ndisable_hyperscan = true;\n"
     (host.root / "etc/rspamd/local.d").mkdir(exist_ok=True)

@@ -3,8 +3,6 @@
 mod fetching;
 mod issuing;
 mod renewal;
-#[cfg(test)]
-mod renewal_tests;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -333,6 +331,9 @@ fn no_authority(directory: &std::path::Path) -> Failure {
          a certificate for each process with `facteur pki issue`",
     )
 }
+
+#[cfg(test)]
+mod renewal_tests;
 
 #[cfg(test)]
 pub(super) mod tests {
