@@ -20,8 +20,8 @@ HOST = "127.0.0.1"
 CONNECTIONS_PER_SECOND = 600
 LOAD_SECONDS = 20
 CONNECT_SECONDS_MAX = 10
-# A connection waits at most five seconds for its turn, and five more for the CPU.
-SILENCE_SECONDS_MAX = 20
+# A connection waits at most ten seconds for its turn, and five more for the CPU.
+SILENCE_SECONDS_MAX = 25
 # Recent kernels let a process filter SYNs only with this capability.
 WITHOUT_NET_ADMIN = ["setpriv", "--bounding-set=-net_admin", "--inh-caps=-net_admin"]
 

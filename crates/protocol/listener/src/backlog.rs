@@ -17,7 +17,10 @@ use crate::stream::ByteStream;
 use crate::syn_gate::{Fill, SynGate};
 
 /// The queue holds a second's connections, but passes more slowly if the rate falls or other listeners share it.
-const WAIT_MAX: Duration = Duration::from_secs(5);
+const WAIT_MAX: Duration = Duration::from_secs(10);
+/// Behind a working gate, the queue takes a burst of this size, because a client fares better with a delay than with a close.
+/// Without one it would stay full, and every client would wait for as long as it may.
+const BURST_MAX: usize = 1024;
 /// The most connections that one refill takes from the kernel, so that a flood cannot keep a worker thread.
 const REFILL_MAX: usize = 4096;
 
@@ -64,15 +67,16 @@ impl<'a> Backlog<'a> {
         self.waiting.pop_front().map(|waiting| (waiting.stream, waiting.peer))
     }
 
-    /// Empties the kernel's backlog. Closes the connections that have waited too long, and those beyond one second of `limit`.
+    /// Empties the kernel's backlog. Closes the connections that have waited too long, and those for which `limit` leaves no room.
     pub(crate) fn refill(&mut self, limit: Option<u32>) {
         let mut closed = self.waiting.partition_point(|waiting| waiting.since.elapsed() >= WAIT_MAX);
         self.waiting.drain(..closed);
         let room = limit.map(|limit| limit as usize);
+        let length_max = if self.gate.is_supported() { room.map(|room| room.max(BURST_MAX)) } else { room };
         for _ in 0..REFILL_MAX {
             // A lasting error is reported by the wait for the next connection.
             let Ok(arrived) = self.listener.try_accept() else { break };
-            if room.is_some_and(|room| self.waiting.len() >= room) {
+            if length_max.is_some_and(|max| self.waiting.len() >= max) {
                 closed += 1;
                 continue;
             }
@@ -121,8 +125,13 @@ mod tests {
             client.set_nonblocking(true).unwrap();
             client
         };
-        let clients: Vec<_> = (0..40).map(connect).collect();
+        let early: Vec<_> = (0..40).map(connect).collect();
+        backlog.refill(Some(16));
+        assert_eq!(count_closed(&early), 0, "a burst is kept while the gate is believed to work");
+        while backlog.pop().is_some() {}
 
+        // A Unix socket has no filter.
+        let clients: Vec<_> = (0..40).map(connect).collect();
         backlog.refill(Some(16));
         assert_eq!((count_closed(&clients[..16]), count_closed(&clients[16..])), (0, 24));
 

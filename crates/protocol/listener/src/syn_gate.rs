@@ -56,6 +56,11 @@ impl SynGate {
         self.share == SynShare::All
     }
 
+    /// Returns false once the kernel has refused the filter.
+    pub(crate) fn is_supported(&self) -> bool {
+        self.is_supported
+    }
+
     /// Sets the listener's filter for this fill. Returns for how long SYNs were dropped since the last call.
     pub(crate) fn adjust(&mut self, listener: &Listener, fill: Fill) -> Duration {
         let now = Instant::now();

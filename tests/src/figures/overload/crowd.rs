@@ -25,8 +25,8 @@ use crate::figures::checks::{self, ACCOUNTS};
 pub(super) const NO_SOCKET: &str = "the generator has no socket";
 /// The failure of a client that gave up long after its TCP handshake, without a greeting, a refusal or a close.
 pub(super) const STRANDED: &str = "connected to nothing";
-/// A connection waits at most five seconds for its turn, and five more for the CPU.
-const SILENCE_MAX: Duration = Duration::from_secs(15);
+/// A connection waits at most ten seconds for its turn, and five more for the CPU.
+const SILENCE_MAX: Duration = Duration::from_secs(20);
 
 /// Each account has the same few, so that a login costs the same in an overload as when the capacity is measured. One from a new address
 /// costs more, because it changes the account's history.

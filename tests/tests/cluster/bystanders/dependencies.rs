@@ -174,7 +174,7 @@ fn begin_logins(site: &Site, command: impl Fn(&str) -> String) -> Vec<Client> {
         client.send(&format!("a {}", command(&format!("user{number}@example.org"))));
     }
     let refused = wait::until("a refusal", || clients.iter().position(Client::has_response));
-    clients[refused].expect("a NO [UNAVAILABLE]");
+    clients[refused].expect_refused_login();
     clients
 }
 

@@ -125,6 +125,13 @@ impl Client {
         assert!(line.starts_with(&format!("* BYE {code}")), "{line:?}");
     }
 
+    /// The login must fail temporarily. On a busy machine, an admission queue may shed it before the limit on requests is reached.
+    pub fn expect_refused_login(&mut self) {
+        let line = self.line();
+        let refusals = ["a NO [UNAVAILABLE]", "* BYE [UNAVAILABLE]"];
+        assert!(refusals.iter().any(|refusal| line.starts_with(refusal)), "{line:?}");
+    }
+
     /// Returns whether the server has sent something.
     pub fn has_response(&self) -> bool {
         let stream = self.0.get_ref();
