@@ -1,10 +1,12 @@
-//! The addresses that a user's script names with `:from`.
+//! The addresses that a user's script names with `:from`, or writes into the `From` of a redirect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use account_store::tables;
+use bytes::Bytes;
+use mail_message::entity::{fields_named, header_fields};
 use mailstore::StoreError;
-use mailstore::address::comparison_key;
+use mailstore::address::{comparison_key, with_ascii_domain};
 use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::ports::{MtaDirectory, RecipientRefusal};
 use parking_lot::Mutex;
@@ -51,6 +53,53 @@ impl Authors {
         }
         Ok(has_changed)
     }
+}
+
+/// Returns a message that a user's script has edited, ready to be redirected. If the script has added an author as whom the user may
+/// not send, the account's address replaces its `From`.
+pub(super) async fn with_permitted_author(
+    user: Owner<'_>,
+    original: &[u8],
+    edited: Bytes,
+) -> Result<Bytes, StoreError> {
+    let known = authors_of(original);
+    let mut added = authors_of(&edited);
+    added.retain(|address| !known.contains(address));
+    if added.is_empty() {
+        return Ok(edited);
+    }
+    let own = user.query(tables::account).await?.address;
+    let mut is_permitted = added.len() <= LOOKUPS_MAX;
+    for address in added {
+        is_permitted = is_permitted && may_send_as(user, &address).await?;
+    }
+    if is_permitted {
+        return Ok(edited);
+    }
+    tracing::debug!(account = %user.account, "the `From` of a redirect is not the account's to use; using the account's address");
+    Ok(with_author(&edited, &with_ascii_domain(own.as_str())))
+}
+
+fn authors_of(message: &[u8]) -> BTreeSet<String> {
+    let addresses = fields_named(message, "From").flat_map(|field| field.addresses());
+    addresses.map(|address| format!("{}@{}", address.local, address.domain)).collect()
+}
+
+/// Replaces all `From` fields of a message with one.
+fn with_author(message: &[u8], address: &str) -> Bytes {
+    let mut author = Some(format!("From: {address}\r\n"));
+    let mut written: Vec<u8> = Vec::with_capacity(message.len());
+    let mut header_bytes = 0_usize;
+    for field in header_fields(message) {
+        header_bytes += field.raw().len();
+        if !field.name().eq_ignore_ascii_case(b"From") {
+            written.extend_from_slice(field.raw());
+        } else if let Some(line) = author.take() {
+            written.extend_from_slice(line.as_bytes());
+        }
+    }
+    written.extend_from_slice(message.get(header_bytes..).unwrap_or_default());
+    Bytes::from(written)
 }
 
 async fn may_send_as(user: Owner<'_>, address: &str) -> Result<bool, StoreError> {

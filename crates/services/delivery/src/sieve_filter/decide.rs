@@ -17,6 +17,7 @@ use sieve::{
     TrackingEntry,
 };
 
+use super::authors::with_permitted_author;
 use super::destination::Destination;
 use super::environment::ScriptEnvironment;
 use super::site::NamedScript;
@@ -187,6 +188,14 @@ impl<'a> DecisionBuilder<'a> {
         (name.cloned().unwrap_or_default(), origin.line())
     }
 
+    /// Returns whether a command is the user's, and not the site's.
+    fn is_in_user_script(&self, origin: &Origin) -> bool {
+        match &origin.included {
+            Some(name) => self.context.included.contains_key(name),
+            None => self.scripts.get(origin.script).is_some_and(|script| script.is_own),
+        }
+    }
+
     /// Returns the line to record a failure for. Only deliveries record one: FILTER also runs scripts that are not stored.
     fn source(&self, origin: &Origin) -> Option<ScriptLine> {
         if self.context.trigger.is_some() {
@@ -229,6 +238,13 @@ impl<'a> DecisionBuilder<'a> {
             self.decision.passed_on = self.incoming.forwarded(Vec::new(), changed).await?;
             return Ok(self.decision.passed_on.is_some());
         }
+        let changed = match changed {
+            Some(edited) if self.is_in_user_script(&redirect.origin) => {
+                let checked = with_permitted_author(self.incoming.owner(), &self.context.message, edited);
+                Some(Box::pin(checked).await?)
+            }
+            other => other,
+        };
         let to = OutgoingRecipient {
             address: redirect.to.clone(),
             reports: redirect.notify.as_deref().map(DsnNotify::named),

@@ -216,3 +216,30 @@ async fn script_sends_only_as_an_address_that_its_user_may_send_as() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn redirect_gains_only_an_author_that_its_user_may_send_as() {
+    const AUTHOR: &str = "ada@example.com";
+    let mut office = Office::new().await;
+    office.team(INFO, &[ANNA, BEN]).await.expect("a team");
+    let mut session = office.world.session(BEN, PASSWORD).await.expect("a login");
+    let rewrite = |from: &str| format!(r#"deleteheader "From"; addheader "From" "{from}";"#);
+    for (edit, expected) in [
+        (rewrite(ANNA), BEN),
+        (format!(r#"addheader :last "from" "{ANNA}";"#), BEN),
+        (rewrite(INFO), INFO),
+        (r#"addheader "X-Seen" "yes";"#.to_owned(), AUTHOR),
+    ] {
+        activate(&mut session, &format!(r#"require "editheader"; {edit} redirect "{OUTSIDE}";"#)).await;
+        let earlier = office.sent().len();
+        let message =
+            format!("Received: by mta id {earlier}\r\nFrom: {AUTHOR}\r\nSubject: News\r\n\r\nText\r\n");
+        office.receive(&message, &[BEN]).await;
+        let sent = office.sent().split_off(earlier);
+        assert_eq!(sent.len(), 1, "{edit}: {sent:?}");
+        let authors: Vec<_> =
+            sent[0].lines().filter(|line| line.to_lowercase().starts_with("from:")).collect();
+        assert_eq!(authors.join("\n"), format!("From: {expected}"), "{edit}");
+        assert!(sent[0].contains("Subject: News\r\n") && sent[0].contains("\r\n\r\nText\r\n"), "{sent:?}");
+    }
+}
