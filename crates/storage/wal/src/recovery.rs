@@ -214,7 +214,7 @@ impl RecoveryScan {
         match (scan_batch(bytes, segment, at), only) {
             (BatchScan::Broken(header, frames), Some(number)) if header.number == number => {
                 self.replay.count_lost_records(u64::from(header.frames).saturating_sub(frames.len() as u64));
-                self.replay.batch(segment, number, &frames);
+                self.replay.broken_batch(segment, number, &frames);
             }
             (BatchScan::Absent, Some(number)) => {
                 if let Some(frames) = frames_without_header(bytes, at, next.offset) {
@@ -231,7 +231,7 @@ impl RecoveryScan {
         if let BatchScan::Broken(header, frames) = scan_batch(bytes, segment, at)
             && self.replay.may_follow(header.number)
         {
-            self.replay.batch(segment, header.number, &frames);
+            self.replay.broken_batch(segment, header.number, &frames);
         }
     }
 

@@ -63,6 +63,21 @@ impl Replay {
         self.expected = Some(BatchNumber(number.0.saturating_add(1)));
     }
 
+    /// Replays the valid records of the batch in the latest corrupt range. Their groups may have had further records in that batch.
+    pub(super) fn broken_batch(
+        &mut self,
+        segment: SegmentId,
+        number: BatchNumber,
+        frames: &[(u64, usize, Frame<'_>)],
+    ) {
+        self.batch(segment, number, frames);
+        for (_, _, frame) in frames {
+            if let Some(evidence) = self.groups.get_mut(&frame.group) {
+                evidence.damages_survived = self.damages.len().saturating_sub(1);
+            }
+        }
+    }
+
     /// Records that the latest corrupt range has cost exactly this many records.
     pub(super) fn count_lost_records(&mut self, count: u64) {
         self.counted_damages += 1;
