@@ -167,7 +167,7 @@ def test_browser_finds_the_endpoints_if_the_server_cannot(visitor: Visitor, serv
 def test_unverified_address_is_named_as_the_cause(visitor: Visitor, server: Server, domain: str) -> None:
     visitor.open("/me")
     sign_on(visitor, server.add_account(f"unverified@{domain}"))
-    visitor.sees("marks this address as unverified")
+    visitor.sees("has not verified this address")
 
 
 def test_provider_publishes_under_its_own_name_with_a_secret(visitor: Visitor, facteur: Path, tmp_path: Path) -> None:
