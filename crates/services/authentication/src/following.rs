@@ -32,8 +32,8 @@ const ADDED_ALIASES_MAX: usize = 8;
 const RELEASED: StoreError = StoreError::Rejected(Rejection::NoSuchAddress);
 
 impl Provisioner {
-    /// Checks that a locally led account takes mail, as far as its identity source decides that. Returns whether the source gives the
-    /// account's address to somebody else.
+    /// Checks that a locally led account takes mail, as far as its identity source decides that. Returns whether the account's
+    /// address is no longer its owner's.
     ///
     /// # Errors
     /// [`Rejection::NoSuchAddress`] if its owner has left, and [`StoreError::SourceUnavailable`] while that is unclear.
@@ -53,12 +53,13 @@ impl Provisioner {
             let Ownership { owner, successor } = Box::pin(self.follow_owner(&account, &link)).await?;
             // A proxy of 0.6.0 would not ask who has the address instead.
             let must_defer = successor.is_some() && !self.store.keeps_source_findings();
-            let is_absent = match owner {
-                Owner::Present(_) => false,
-                Owner::Unknown => link.missing_since().is_some(),
-                Owner::Missing | Owner::Gone => true,
+            let takes_mail = match owner {
+                Owner::Present(_) => true,
+                // Even with members, the address may have become somebody else's.
+                Owner::Unknown => link.missing_since().is_none(),
+                Owner::Missing | Owner::Gone => self.outlives_owner(&account, &link).await?,
             };
-            if must_defer || (is_absent && !self.outlives_owner(&account, &link).await?) {
+            if must_defer || !takes_mail {
                 return Err(match owner {
                     Owner::Present(_) => SourceOutage::OtherOwner.into(),
                     Owner::Unknown => SourceOutage::Timeout.into(),
@@ -66,7 +67,7 @@ impl Provisioner {
                     Owner::Missing | Owner::Gone => self.defer_for_owner(&account, successor.as_deref()),
                 });
             }
-            Ok(successor.is_some())
+            Ok(successor.is_some() || has_moved(&account, &owner))
         })
     }
 
@@ -150,18 +151,19 @@ impl Provisioner {
             self.release_alias(account, alias).await?;
         }
         let mut account = account.clone();
-        let mut has_successor = has_successor;
+        let mut has_lost_address = has_successor;
         if user.is_tied_to(&account) && !has_address(&account, &user.address) {
             let address = Box::pin(self.sync_address(&account, user)).await?;
             if address == account.address {
                 self.conflicts.note(&address, Conflict::NotRenamed);
+                has_lost_address |= !user.lists(&address);
             } else {
-                has_successor = false;
+                has_lost_address = false;
                 account.address = address;
             }
         }
         // While the account has somebody else's address, an outage must not send their mail to it.
-        self.store_absence(&account, has_successor).await;
+        self.store_absence(&account, has_lost_address).await;
         Box::pin(self.sync(&account, user)).await?;
         if has_address(&account, &user.address) && !matches!(account.state, AccountState::Removed { .. }) {
             Box::pin(self.add_aliases(&account, link, user)).await?;
@@ -224,7 +226,10 @@ impl Provisioner {
         {
             return Err(RELEASED);
         }
-        let Some(user) = successor else { return Ok(None) };
+        let Some(user) = successor else {
+            // The account could not follow its owner, and the address may have been another user's since.
+            return if has_moved(account, &owner) { Err(SourceOutage::NotRenamed.into()) } else { Ok(None) };
+        };
         if !user.members.is_empty() {
             // Their team address cannot be created while this one has the address.
             self.conflicts.note(address, Conflict::OtherUser);
@@ -349,4 +354,9 @@ impl Provisioner {
             tracing::debug!(account = %account.id, %error, "failed to store whether an account's owner is absent; the next delivery tries again");
         }
     }
+}
+
+/// Returns whether an account's owner, who is known by their ID, no longer has its address.
+fn has_moved(account: &Account, owner: &Owner) -> bool {
+    matches!(owner, Owner::Present(user) if user.is_tied_to(account) && !user.lists(&account.address))
 }

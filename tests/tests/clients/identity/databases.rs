@@ -196,7 +196,7 @@ fn user_gets_no_second_account_between_a_rename_and_the_change_in_the_database()
     assert_reply(ANN, "451");
     assert_eq!(login(server, ANN, SECRET), "UNAVAILABLE");
     wait::until("the warning with the remedy", || {
-        let parts = ["facteur doctor", "vacated", ANN];
+        let parts = ["facteur doctor", "conflict=vacated"];
         server.has_logged(&parts).then_some(())
     });
 

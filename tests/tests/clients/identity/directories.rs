@@ -118,7 +118,7 @@ fn new_login_name_defers_mail_if_the_filter_finds_no_address() {
     rename("jdoe", "jroe");
     assert_reply(&server, "451");
     wait::until("the warning with the remedy", || {
-        let parts = ["facteur doctor", "owner_missing", JOHN];
+        let parts = ["facteur doctor", "conflict=owner_missing"];
         server.has_logged(&parts).then_some(())
     });
     server.admin_ok(&["account", "passwd", JOHN, "--from-source", "--login-name", "jroe"]);

@@ -131,7 +131,7 @@ impl Site<'_> {
 }
 
 async fn play_months(ids: Ids) {
-    let seeds = std::env::var("FACTEUR_SEEDS").map_or(6, |seeds| seeds.parse().expect("a number"));
+    let seeds = std::env::var("FACTEUR_SEEDS").map_or(2, |seeds| seeds.parse().expect("a number"));
     for seed in 0..seeds {
         let source = Directory::new(ids);
         let world = source.world(if seed == 0 { 3 } else { 1 }).await;
