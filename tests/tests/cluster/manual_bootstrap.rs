@@ -204,7 +204,11 @@ fn check_foreign_administrator(deployment: &Deployment, address: SocketAddr) {
     let other = scratch.folder("other");
     plan::pki(&["init"], &other);
     plan::pki(&["issue", "admin", "operator"], &other);
-    let ended = members_command(deployment, address, &other).run();
+    // On a loaded machine, the server may give up on a handshake before it has seen the certificate.
+    let ended = wait::until("a complete handshake", || {
+        Some(members_command(deployment, address, &other).run())
+            .filter(|ended| !ended.errors.contains("handshake eof"))
+    });
     assert_eq!(ended.status.code(), Some(78), "{ended}");
     assert!(ended.to_string().contains("the server rejected the client certificate"), "{ended}");
 }

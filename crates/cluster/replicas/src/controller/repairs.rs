@@ -11,7 +11,8 @@ use jobs::{Job, Round, RoundError};
 use mailstore::{GroupId, NodeId, StoreError};
 use tokio::time::{Instant, timeout};
 use topology::{
-    ChangeReason, Command, Hold, NodeLiveness, NodeState, Shares, Topology, plan, plan_ahead, plan_standbys,
+    ChangeReason, Command, Hold, NodeLiveness, NodeState, PlannedChange, Shares, Topology, plan, plan_ahead,
+    plan_standbys,
 };
 
 use super::change::Progress;
@@ -202,6 +203,7 @@ impl Controller {
             topology = current;
             changes = plan(&topology, observed, &self.limits());
         }
+        self.drop_moves_to_misconfigured(&mut changes, &topology, observed).await;
         let shares = Shares::new(&topology, &observed.disks);
         let percent = |node: Option<NodeId>| Some(shares.as_ref()?.used(node?).as_percent());
         let is_current = |now: &Topology| {
@@ -231,6 +233,37 @@ impl Controller {
             );
         }
         Ok(())
+    }
+
+    /// Keeps automatic balancing from giving replicas to a node with other settings, which would then answer differently for their
+    /// accounts. A repair matters more, and `layout apply` has asked the operator.
+    async fn drop_moves_to_misconfigured(
+        &self,
+        changes: &mut Vec<PlannedChange>,
+        topology: &Topology,
+        observed: &NodeLiveness,
+    ) {
+        if topology.balancing || changes.iter().all(|planned| planned.reason != ChangeReason::Balance) {
+            return;
+        }
+        let reachable: Vec<NodeId> = topology
+            .nodes
+            .iter()
+            .filter(|(id, node)| node.state != NodeState::Lost && !observed.unreachable.contains_key(*id))
+            .map(|(id, _)| *id)
+            .collect();
+        let agreeing = self.replicas.nodes_with_same_settings(reachable).await;
+        changes.retain(|planned| match planned.add_on {
+            Some(node) if planned.reason == ChangeReason::Balance && !agreeing.contains(&node) => {
+                tracing::debug!(
+                    group = planned.group.0,
+                    node = node.0,
+                    "not balancing to a node whose settings differ or are unknown"
+                );
+                false
+            }
+            Some(_) | None => true,
+        });
     }
 
     /// Returns the group of the next move and what holds it back, if no move can start.

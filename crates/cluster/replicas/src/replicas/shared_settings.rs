@@ -2,7 +2,7 @@
 //!
 //! A difference never stops a node, because every rolling change of a setting passes through one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -72,6 +72,17 @@ impl Replicas {
             (!names.is_empty()).then_some((node, SettingsMismatch { reference, names }))
         });
         mismatches.collect()
+    }
+
+    /// Returns those of these nodes that respond, and have the settings of the oldest that does.
+    pub(crate) async fn nodes_with_same_settings(&self, nodes: Vec<NodeId>) -> BTreeSet<NodeId> {
+        let settings = self.settings_of(nodes).await;
+        let expected = settings.values().next().map_or(&[][..], Vec::as_slice);
+        settings
+            .iter()
+            .filter(|(_, found)| differing(expected, found).is_empty())
+            .map(|(node, _)| *node)
+            .collect()
     }
 
     async fn compare_settings(&self) {
