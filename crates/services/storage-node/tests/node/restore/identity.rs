@@ -293,7 +293,7 @@ async fn copy_from_before_an_account_was_secured_stays_closed_to_the_thief() {
         }
         router.account_restore(&demo).await.expect("brought back");
         router
-            .account_secure(&demo, Some(SecretChange::password("a new password".to_owned())))
+            .account_secure(&demo, Some(SecretChange::password(format!("a new password after {copy}"))))
             .await
             .expect("secured");
     }
