@@ -32,6 +32,8 @@ impl Site {
         let options = ServerOptions::default()
             .set("submission", "smarthost", &format!("\"{smtp}\""))
             .set("submission", "tls", "\"none\"")
+            // A full mailbox would also get a warning.
+            .set("quota", "warnings", "[]")
             .set("submission", "retry_min", "\"1s\"")
             .set("submission", "retry_max", "\"2s\"");
         let server = Server::start_with(listeners.enable(options));

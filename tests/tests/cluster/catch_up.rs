@@ -246,7 +246,10 @@ fn settings_return_as_the_abandoned_history_left_them() {
 #[test]
 fn the_present_wins_conflicts_and_a_repeated_command_revives_nothing() {
     let scratch = Scratch::new();
-    let mut server = start(&scratch);
+    // The mail that returns exceeds a quota, which would add a warning.
+    let options = ServerOptions::default().set("quota", "warnings", "[]");
+    let mut server = Server::start_with(saving_to(options, &scratch));
+    back_up(&server);
     let [purged, removed, both] = ["purged@example.org", "removed@example.org", "both@example.org"];
     add(&server, removed);
     add(&server, purged);

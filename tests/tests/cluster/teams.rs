@@ -89,6 +89,8 @@ fn each_member_gets_one_copy_while_leaders_are_killed() {
     let mut server = BalancedCluster::start(|party, options| {
         // Copies also cross groups.
         let options = options.set("storage", "groups", "3");
+        // The full mailbox would also get a warning.
+        let options = options.set("quota", "warnings", "[]");
         match party {
             Party::Node(_) => smarthost.configure(options).set("submission", "retry_max", "\"2s\"").set(
                 "submission",
