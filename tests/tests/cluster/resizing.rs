@@ -25,11 +25,13 @@ fn await_change(node: &Server, is_over: impl Fn(&Value) -> bool) {
 
 #[test]
 fn cluster_grows_to_five_and_shrinks_to_three_under_load() {
-    let mut cluster = Cluster::start_with(3, patient);
+    // Otherwise `layout apply` might find nothing left to move.
+    let unbalanced = |options| patient(options).set("cluster", "rebalance", "false");
+    let mut cluster = Cluster::start_with(3, unbalanced);
     let load = SteadyLoad::begin(&cluster.proxies);
     load.wait_for_rounds(10);
     for name in ["node-4", "node-5"] {
-        let options = patient(cluster.joining_node_options());
+        let options = unbalanced(cluster.joining_node_options());
         cluster.nodes.push(Server::start_process(options));
         cluster.nodes[0].admin_ok(&["node", "add", "--wait", name]);
     }
