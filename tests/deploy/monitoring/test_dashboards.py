@@ -27,6 +27,7 @@ NOTHING_TO_SHOW = {
     "proxies / JMAP latency by method / A": "JMAP is off",
     "proxies / Limits reached / A": "no client reaches a limit",
     "proxies / Limits reached / B": "no connection is refused",
+    "proxies / Dropped SYNs / A": "no listener is overloaded",
     "storage / Recovery point age / A": "there is no second site",
     "storage / Groups without a filled standby / A": "there is no second site",
     "storage / Backup age / A": "nothing is backed up",
