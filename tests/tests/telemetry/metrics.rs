@@ -105,7 +105,7 @@ fn every_documented_metric_is_exported() {
     let mut missing: Vec<_> = documented().difference(&all).cloned().collect();
     // Only a cluster with a second site has these; its tests check them.
     missing.retain(|name| !name.starts_with("facteur_site_"));
-    // Only an overloaded listener has this; `tests/deploy/test_overload.py` checks it.
+    // Only an overloaded listener has this.
     missing.retain(|name| name != "facteur_syn_drop_time_seconds_total");
     assert!(missing.is_empty(), "not exported: {missing:?}");
     // A job whose name the catalog lacks has no series.

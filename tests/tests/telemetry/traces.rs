@@ -79,8 +79,9 @@ fn trace_continues_in_storage_process() {
         process.stop();
     }
     let spans = receiver.spans();
-    let call = spans.spans.iter().find(|span| span.name == "facteur.node.v1.Mail/Exchange").expect("a call");
-    assert_eq!(call.attribute("rpc.status_code").as_deref(), Some("OK"));
+    // A call that precedes the election is refused.
+    let mut calls = spans.spans.iter().filter(|span| span.name == "facteur.node.v1.Mail/Exchange");
+    assert!(calls.any(|call| call.attribute("rpc.status_code").as_deref() == Some("OK")));
     check(
         &fsync_ancestry(&spans, is_append),
         &[
