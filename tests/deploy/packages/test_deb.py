@@ -76,7 +76,7 @@ def test_package_lifecycle(machine: Machine, older: Path, package: Path) -> None
 def a_mistake_is_mended(machine: Machine, settings: Path) -> None:
     """A service that cannot start logs the cause, and starts automatically once it is fixed."""
     right = settings.read_text()
-    settings.write_text(right.replace("#backlog = 1024", "backlog = 0"))
+    settings.write_text(right.replace("#backlog = 4096", "backlog = 0"))
     machine.run("systemctl", "restart", "facteur", check=False)
 
     def is_explained() -> None:
