@@ -157,6 +157,8 @@ fn tables_replace_a_damaged_entry() {
         |group| groups[0].starts_with(&format!("group {group} loses nothing: the tables have entries "));
     assert!(groups.len() == 1 && (is_true(1) || is_true(2)), "{report}");
     site.server.admin_ok(&["repair", "--apply", "keep-prefix"]);
+    let salvaged = site.salvage();
+    assert_eq!(salvaged.lacking, 0, "{}", salvaged.output);
     // A change of engine must wait until a snapshot has those entries.
     site.server.reconfigure(|options| options.set("storage", "engine", "\"sled\""));
     for is_kept in [true, false] {

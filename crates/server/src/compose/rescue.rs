@@ -24,6 +24,7 @@ use wal::{Log, RepairPlan, Wal, WalOptions};
 use super::clients::Clients;
 use super::static_topology::node_name;
 use super::storage::Storage;
+use super::tables::AHEAD_FILE;
 use super::{ProcessContext, last_node};
 use crate::options::storage as options;
 
@@ -101,7 +102,8 @@ pub fn start<'a>(
     Box::pin(async move {
         let missing = missing_parts(tables.data().path());
         let lacks_files = missing.contains(&MissingPart::Log) || missing.contains(&MissingPart::Watermark);
-        let damaged = examine(context, &placement, lacks_files, &mut findings.damage)?;
+        let was_cut = tables.data().path().join(AHEAD_FILE).exists();
+        let damaged = examine(context, &placement, lacks_files || was_cut, &mut findings.damage)?;
         let clients = Clients::new(&context.settings, None)?;
         let storage = Storage::open_with(context, &clients, placement, true).await?;
         for remains in damaged {
@@ -134,7 +136,7 @@ pub fn start<'a>(
 fn examine(
     context: &ProcessContext,
     placement: &Placement,
-    lacks_files: bool,
+    may_be_short: bool,
     damage: &mut Vec<String>,
 ) -> Result<Vec<Remains>, Failure> {
     let disk = context.data.disk();
@@ -142,7 +144,7 @@ fn examine(
     disk.create_dir_all(&disk_path("log")).or_exit(Exit::Io, "log")?;
     let plan =
         RepairPlan::prepare(Arc::clone(&disk), disk_path("log"), options.clone()).or_exit(Exit::Io, "log")?;
-    let is_log_suspect = lacks_files || plan.is_some();
+    let is_log_suspect = may_be_short || plan.is_some();
     let mut losses = BTreeMap::new();
     if let Some(plan) = plan {
         damage.extend(plan.report().damages.iter().map(|damage| format!("log: {damage}")));

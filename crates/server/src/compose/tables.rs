@@ -34,7 +34,7 @@ const MEASURE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Lists the replicas whose tables have entries that a repair has cut from the log, each with the number of entries that its log must
 /// reach again. It does at the next start.
-const AHEAD_FILE: &str = "tables.ahead";
+pub(super) const AHEAD_FILE: &str = "tables.ahead";
 
 /// Finds out, at most once, which replicas could not rebuild their tables.
 struct RebuildCheck<'a> {
