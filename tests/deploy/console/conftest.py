@@ -18,7 +18,9 @@ expect.set_options(timeout=30_000)
 @pytest.fixture(scope="package")
 def server(facteur: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     """The running server."""
-    with running(facteur, tmp_path_factory.mktemp("console"), ["console.client_id=console"]) as server:
+    # A quota warning would be one more message in the full accounts whose mail is counted.
+    settings = ["console.client_id=console", "quota.warnings="]
+    with running(facteur, tmp_path_factory.mktemp("console"), settings) as server:
         yield server
 
 
