@@ -12,10 +12,12 @@ use std::time::Duration;
 use futures::StreamExt;
 use mailstore::command::MessageCommand;
 use mailstore::ports::{
-    Administration, Delivery, DeliveryOutcome, ForwardingAdministration, RecipientRefusal, TransferRequest,
+    AclChange, Administration, Delivery, DeliveryOutcome, ForwardingAdministration, RecipientRefusal,
+    TransferRequest,
 };
+use mailstore::rights::Rights;
 use mailstore::time::Timestamp;
-use mailstore::transfer::TransferKind;
+use mailstore::transfer::{NewTransfer, TransferCommand, TransferKind};
 use mailstore::{AccountId, GroupId, ModSeq, Takeover, Uid, UidValidity};
 use replicas::{Contradiction, Environment, Reporter};
 use rpc::{ClusterAdmin, GroupControl, TakeoverRequest};
@@ -104,6 +106,8 @@ struct Disaster {
     /// The messages that were sent, and when each was acknowledged.
     messages: BTreeMap<Vec<u8>, Option<Timestamp>>,
     seen: BTreeMap<(usize, &'static str), Seen>,
+    /// Whether the owners move the mail between the accounts, instead of the administrator.
+    owners_move: bool,
 }
 
 impl Disaster {
@@ -139,7 +143,25 @@ impl Disaster {
             accounts,
             messages: BTreeMap::new(),
             seen: BTreeMap::new(),
+            owners_move: false,
         }
+    }
+
+    /// Only an owner's move depends on the barrier, because an administrator's always keeps its originals as deleted mail.
+    async fn let_owners_move(&mut self) {
+        let router = self.cluster.world.router();
+        for (owner, _) in &self.accounts {
+            for (user, _) in self.accounts.iter().filter(|(user, _)| user != owner) {
+                let grant = AclChange {
+                    mailbox: inbox(),
+                    to: Some(address(user)),
+                    rights: Some(Rights::ALL),
+                    denied: None,
+                };
+                router.acl_set(&by_address(owner), grant).await.expect("granted");
+            }
+        }
+        self.owners_move = true;
     }
 
     /// Takes a random step, which may fail.
@@ -153,6 +175,19 @@ impl Disaster {
                 let to = GroupId(1 + u32::try_from(self.random.below(GROUPS.into())).expect("small"));
                 let slots = [id.slot()].into_iter().collect();
                 drop(self.cluster.submit(&Command::BeginSlotMove { slots, to }, false).await);
+            }
+            1 if own != other && self.owners_move => {
+                let own_move = NewTransfer {
+                    kind: TransferKind::Move,
+                    mailbox: everything(&session, "INBOX").await.mailbox.id,
+                    uids: mailstore::UidSet::range(Uid::MIN, Uid::MAX),
+                    to: self.accounts[other].1,
+                    target: inbox(),
+                    sender: Some(id),
+                    requires_all: false,
+                };
+                let begin = mailstore::command::Command::Transfer(TransferCommand::Begin(own_move));
+                session.submit(begin).await.ok()?;
             }
             1 if own != other => {
                 let to = by_address(&self.accounts[other].0);
@@ -265,9 +300,12 @@ impl Disaster {
 }
 
 /// Returns how many acknowledged messages were lost, all of them after the recovery point.
-async fn check_disaster(seed: u64, mutation: Option<Mutation>) -> usize {
+async fn check_disaster(seed: u64, mutation: Option<Mutation>, owners_move: bool) -> usize {
     let mut disaster =
         Disaster::new(seed, if seed % 2 == 1 && mutation.is_none() { 3 } else { 1 }, mutation).await;
+    if owners_move {
+        Box::pin(disaster.let_owners_move()).await;
+    }
     disaster.run_into_it().await;
     let Disaster { cluster, random, .. } = &mut disaster;
     assert_eq!(cluster.order_takeover().await, Ok(()));
@@ -299,7 +337,7 @@ async fn count_losses(disaster: &mut Disaster, point: Timestamp) -> usize {
 
 /// Returns the result of [`check_disaster`], or the text of the check that has failed.
 fn run_disaster(seed: u64, mutation: Option<Mutation>) -> Result<usize, String> {
-    run_seed(seed, move || check_disaster(seed, mutation))
+    run_seed(seed, move || check_disaster(seed, mutation, true))
 }
 
 fn run_seed<T: Send + 'static, F: Future<Output = T>>(
@@ -378,7 +416,7 @@ async fn a_jmap_client_is_told_that_its_state_was_lost_and_an_earlier_one_goes_o
 /// With this seed, a pack arrives without its summaries.
 #[test]
 fn offloading_meets_the_disaster() {
-    assert_eq!(run_disaster(60, None).err(), None);
+    assert_eq!(run_seed(60, || check_disaster(60, None, false)).err(), None);
 }
 
 #[tokio::test(start_paused = true)]

@@ -81,6 +81,7 @@ impl Story {
             accounts: Vec::new(),
             messages: BTreeMap::new(),
             seen: BTreeMap::new(),
+            owners_move: false,
         };
         let mut story =
             Self { present, replacements, backup, expected: BTreeSet::new(), secured: Vec::new() };
