@@ -13,7 +13,7 @@ use futures::StreamExt;
 use mailstore::command::MessageCommand;
 use mailstore::ports::{
     AclChange, Administration, Delivery, DeliveryOutcome, ForwardingAdministration, RecipientRefusal,
-    TransferRequest,
+    TenantAdministration, TransferRequest,
 };
 use mailstore::rights::Rights;
 use mailstore::time::Timestamp;
