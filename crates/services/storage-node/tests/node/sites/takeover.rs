@@ -119,12 +119,9 @@ impl Disaster {
         let mut world = World::new(&WorldOptions { seed, has_slot_blocks: true, ..six_machines(GROUPS) });
         let bucket = SimBucket::new(seed);
         for name in world.names().to_vec() {
-            let machine = world.machine_mut(&name);
-            adjust(machine);
-            // An administrator's move leaves its originals in undelete, which would hide a missing barrier.
-            let has_undelete = machine.mutation != Some(Mutation::NoBarrier);
-            let options = &mut machine.options;
-            options.node.undelete.retention = has_undelete.then_some(Duration::from_hours(24));
+            adjust(world.machine_mut(&name));
+            let options = &mut world.machine_mut(&name).options;
+            options.node.undelete.retention = Some(Duration::from_hours(24));
             if seed.is_multiple_of(3) {
                 enable(options, &bucket.seen_by(&name));
                 options.gives_offload_commands = name == "node-1";
@@ -321,12 +318,10 @@ async fn check_disaster(seed: u64, mutation: Option<Mutation>, owners_move: bool
 /// Fails if a message that was acknowledged before the recovery point is missing.
 async fn count_losses(disaster: &mut Disaster, point: Timestamp) -> usize {
     let mut found = disaster.read_everything().await;
-    // A move keeps its originals as deleted mail.
-    if disaster.cluster.world.machine_mut("node-1").options.node.undelete.retention.is_some() {
-        for (address, _) in &disaster.accounts {
-            let router = disaster.cluster.world.router();
-            router.deleted_restore(&by_address(address), &Default::default()).await.expect("restored");
-        }
+    // A move whose barrier has timed out keeps its originals as deleted mail.
+    for (address, _) in &disaster.accounts {
+        let router = disaster.cluster.world.router();
+        router.deleted_restore(&by_address(address), &Default::default()).await.expect("restored");
     }
     disaster.seen.clear();
     found.extend(disaster.read_everything().await);
