@@ -84,11 +84,12 @@ async fn first_customer_inherits_no_alias_unless_the_site_says_so() {
     assert!(is_hosted(&office, "small.example").await);
 }
 
-/// Returns an office whose router knows the feature level.
+/// Returns an office whose router knows the feature level, and whose domains are indexed.
 async fn office_with(identities: Arc<dyn sasl::IdentitySource>) -> Office {
     let options = WorldOptions { groups: 3, has_topology: true, ..WorldOptions::single(3) };
     let office = Office::in_world(&options, |machine| machine.identities = identities).await;
     until("the topology", async || office.router.topology()?.known().get()).await;
+    until("the index of domains", async || office.router.hosts_domain(&domain(PROVIDER)).await.ok()).await;
     office
 }
 
