@@ -80,9 +80,9 @@ fn run(server: &Server, arguments: &[&str], state: &Path) -> String {
     let state = state.to_string_lossy();
     let ended = server.administer(&[arguments, &["--state", &state]].concat(), "");
     assert!(ended.status.success(), "{ended}");
-    // The old server has neither POP3 nor ManageSieve.
-    let notices = ["facteur: notice: POP3 UIDLs: ", "facteur: notice: Sieve scripts: "];
-    let is_expected = |line: &str| notices.iter().any(|notice| line.starts_with(notice));
+    // The old server has neither POP3 nor ManageSieve, and a plain export has no deleted mail.
+    let notices = [": notice: POP3 UIDLs: ", ": notice: Sieve scripts: ", ": notice: deleted mail: "];
+    let is_expected = |line: &str| notices.iter().any(|notice| line.contains(notice));
     assert!(ended.errors.lines().all(is_expected), "unexpected warnings: {ended}");
     ended.text()
 }
