@@ -94,10 +94,10 @@ def test_action_of_staff_replaces_their_ticket_and_a_refresh_does_not(
     expiry = slice(5, 13)
     old, new = (base64.urlsafe_b64decode(ticket + "==") for ticket in (visitor.ticket(), first))
     assert old != new and old[expiry] == new[expiry]
-    visitor.main.locator("h1").evaluate("title => title.id = 'before-refresh'")
     with visitor.page.expect_response("**/v1/site") as refreshed:
         visitor.page.clock.fast_forward("01:00")
-    expect(visitor.page.locator("#before-refresh")).to_have_count(0)
+    # The page shows this from before the request until the refresh has ended.
+    expect(visitor.main).not_to_contain_text("Out of date")
     assert refreshed.value.request.headers["authorization"] == f"Ticket {first}"
     assert refreshed.value.headers["facteur-ticket"] != first
     with visitor.page.expect_response("**/v1/tokens*") as opened:
