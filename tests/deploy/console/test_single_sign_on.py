@@ -36,7 +36,7 @@ def sign_on(visitor: Visitor, name: str) -> None:
 def test_staff_need_a_role_and_return_to_their_link(visitor: Visitor, server: Server, anna: str) -> None:
     visitor.open(f"/accounts/{anna}/folders")
     sign_on(visitor, "staff-17")
-    expect(visitor.main).to_contain_text("staff-17 has no role here", ignore_case=True)
+    expect(visitor.main).to_contain_text("staff-17 has no role here")
     server.token("carla", "help-desk", "--issuer", server.issuer, "--subject", "staff-17")
     sign_on(visitor, "staff-17")
     visitor.sees(anna, "Free up space")
