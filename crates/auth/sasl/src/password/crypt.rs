@@ -4,6 +4,7 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 use base64::Engine;
 use base64::alphabet::BCRYPT;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use sha_crypt::{sha256_crypt, sha512_crypt};
 use yescrypt::{Mode, Params, PasswordVerifier, Yescrypt};
 
 use super::des::des_crypt;
@@ -13,12 +14,26 @@ use crate::error::AuthError;
 
 /// The sha-crypt specification clamps to 1000 at the low end.
 const SHA_CRYPT_ROUNDS: std::ops::RangeInclusive<u32> = 1_000..=1_000_000;
+const SHA_CRYPT_DEFAULT_ROUNDS: u32 = 5_000;
 /// Each step doubles the time; the maximum takes several seconds.
 const BCRYPT_COST: std::ops::RangeInclusive<u32> = 4..=16;
 /// bcrypt ignores password bytes beyond this length.
 const BCRYPT_PASSWORD_BYTES_MAX: usize = 72;
 /// The base64 alphabet of crypt(3).
 const ALPHABET: &[u8; 64] = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+
+/// The order in which each scheme encodes the bytes of its hash. `sha-crypt` does that only for salts that are Base64, but glibc
+/// takes any.
+const MD5_ORDER: [usize; 16] = [12, 6, 0, 13, 7, 1, 14, 8, 2, 15, 9, 3, 5, 10, 4, 11];
+const SHA256_ORDER: [usize; 32] = [
+    20, 10, 0, 11, 1, 21, 2, 22, 12, 23, 13, 3, 14, 4, 24, 5, 25, 15, 26, 16, 6, 17, 7, 27, 8, 28, 18, 29,
+    19, 9, 30, 31,
+];
+const SHA512_ORDER: [usize; 64] = [
+    42, 21, 0, 1, 43, 22, 23, 2, 44, 45, 24, 3, 4, 46, 25, 26, 5, 47, 48, 27, 6, 7, 49, 28, 29, 8, 50, 51,
+    30, 9, 10, 52, 31, 32, 11, 53, 54, 33, 12, 13, 55, 34, 35, 14, 56, 57, 36, 15, 16, 58, 37, 38, 17, 59,
+    60, 39, 18, 19, 61, 40, 41, 20, 62, 63,
+];
 
 /// The last character of a salt has unused bits, which not all implementations set to zero.
 const BCRYPT_BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -32,9 +47,9 @@ const BCRYPT_BASE64: GeneralPurpose = GeneralPurpose::new(
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum Crypt {
     /// `$5$`, SHA256-CRYPT.
-    Sha256(String),
+    Sha256(ShaCrypt),
     /// `$6$`, SHA512-CRYPT.
-    Sha512(String),
+    Sha512(ShaCrypt),
     /// `$1$`, MD5-CRYPT: salt and encoded hash.
     Md5(String, String),
     /// `$2a$`, `$2b$` and `$2y$`, BLF-CRYPT.
@@ -45,14 +60,22 @@ pub(super) enum Crypt {
     Des(u16, String),
 }
 
+/// The fields of a SHA-CRYPT hash.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct ShaCrypt {
+    rounds: sha_crypt::Params,
+    salt: String,
+    hash: String,
+}
+
 impl Crypt {
     /// Parses a hash that starts with `$`.
     pub(super) fn parse(text: &str) -> Result<Self, AuthError> {
         let (kind, rest) =
             text.strip_prefix('$').and_then(|text| text.split_once('$')).ok_or(AuthError::UnsupportedHash)?;
         match kind {
-            "5" => check_sha_crypt(rest, 43).map(|()| Self::Sha256(text.to_owned())),
-            "6" => check_sha_crypt(rest, 86).map(|()| Self::Sha512(text.to_owned())),
+            "5" => parse_sha_crypt(rest, 43).map(Self::Sha256),
+            "6" => parse_sha_crypt(rest, 86).map(Self::Sha512),
             "1" => {
                 let (salt, hash) = rest.split_once('$').ok_or(AuthError::MalformedHash)?;
                 // Some tools append further fields, which are ignored.
@@ -84,8 +107,12 @@ impl Crypt {
             verify_slices_are_equal(letters.as_bytes(), computed.as_bytes()).is_ok()
         };
         match self {
-            Self::Sha256(text) => sha_crypt::sha256_check(password, text).is_ok(),
-            Self::Sha512(text) => sha_crypt::sha512_check(password, text).is_ok(),
+            Self::Sha256(ShaCrypt { rounds, salt, hash }) => {
+                is(hash, &encode(&sha256_crypt(bytes, salt.as_bytes(), *rounds), &SHA256_ORDER))
+            }
+            Self::Sha512(ShaCrypt { rounds, salt, hash }) => {
+                is(hash, &encode(&sha512_crypt(bytes, salt.as_bytes(), *rounds), &SHA512_ORDER))
+            }
             Self::Md5(salt, hash) => is(hash, &md5_crypt(bytes, salt.as_bytes())),
             Self::Blowfish { cost, salt, hash } => {
                 let ended = [bytes, b"\0"].concat();
@@ -109,21 +136,32 @@ pub(super) fn letter(bits: u64) -> char {
     char::from(ALPHABET[usize::from(last & 0x3f)])
 }
 
+/// Encodes each triple of bytes in `order` as four characters, lowest bits first.
+fn encode<const BYTES: usize>(hash: &[u8; BYTES], order: &[usize; BYTES]) -> String {
+    let letters = order.chunks(3).flat_map(|places| {
+        let bits = places.iter().rev().fold(0_u64, |bits, at| (bits << 8) | u64::from(hash[*at]));
+        (0..=places.len()).map(move |at| letter(bits >> (6 * at)))
+    });
+    letters.collect()
+}
+
 fn is_in_alphabet(text: &str) -> bool {
     text.bytes().all(|byte| ALPHABET.contains(&byte))
 }
 
-/// Checks `[rounds=N$]salt$hash`.
-fn check_sha_crypt(rest: &str, hash_length: usize) -> Result<(), AuthError> {
+/// Parses `[rounds=N$]salt$hash`.
+fn parse_sha_crypt(rest: &str, hash_length: usize) -> Result<ShaCrypt, AuthError> {
     let mut fields = rest.split('$');
     let mut field = fields.next().unwrap_or_default();
-    if let Some(rounds) = field.strip_prefix("rounds=") {
-        let rounds: u32 = rounds.parse().map_err(|_| AuthError::MalformedHash)?;
+    let mut rounds = SHA_CRYPT_DEFAULT_ROUNDS;
+    if let Some(given) = field.strip_prefix("rounds=") {
+        rounds = given.parse().map_err(|_| AuthError::MalformedHash)?;
         if !SHA_CRYPT_ROUNDS.contains(&rounds) {
             return Err(AuthError::ExcessiveHashCost);
         }
         field = fields.next().unwrap_or_default();
     }
+    let rounds = sha_crypt::Params::new(rounds).map_err(|_| AuthError::ExcessiveHashCost)?;
     let salt = field;
     let hash = fields.next().unwrap_or_default();
     let valid = (1..=16).contains(&salt.len())
@@ -131,7 +169,11 @@ fn check_sha_crypt(rest: &str, hash_length: usize) -> Result<(), AuthError> {
         && hash.len() == hash_length
         && is_in_alphabet(hash)
         && fields.next().is_none();
-    if valid { Ok(()) } else { Err(AuthError::MalformedHash) }
+    if valid {
+        Ok(ShaCrypt { rounds, salt: salt.to_owned(), hash: hash.to_owned() })
+    } else {
+        Err(AuthError::MalformedHash)
+    }
 }
 
 /// Parses `cost$`, followed by 22 characters of salt and 31 of hash.
@@ -191,11 +233,5 @@ fn md5_crypt(password: &[u8], salt: &[u8]) -> String {
             md5_of(&[password, salt, middle, &hash])
         };
     }
-    // Each permuted triple of bytes encodes to four characters, and the last byte to two.
-    let triples = [[0, 6, 12], [1, 7, 13], [2, 8, 14], [3, 9, 15], [4, 10, 5]];
-    let bits =
-        triples.map(|indices| indices.iter().fold(0, |bits, at: &usize| (bits << 8) | u64::from(hash[*at])));
-    let groups = bits.map(|bits| (bits, 4)).into_iter().chain([(u64::from(hash[11]), 2)]);
-    let letters = groups.flat_map(|(bits, count)| (0..count).map(move |at| letter(bits >> (6 * at))));
-    letters.collect()
+    encode(&hash, &MD5_ORDER)
 }

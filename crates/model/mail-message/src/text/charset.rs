@@ -1,7 +1,7 @@
 //! Streaming charset conversion to UTF-8.
 
 use encoding_rs::{Decoder, Encoding};
-use mail_parser::decoders::charsets::{DecoderFnc, map::charset_decoder};
+use mail_parser::decoders::charsets::{DecoderFnc, charset_decoder};
 
 use super::iso2022::{GraphicSet, Hz, Iso2022};
 use super::legacy_charset;
