@@ -1,6 +1,6 @@
 //! Mail log events for the changes that sessions make. The proxy logs them, because only it knows the client.
 //!
-//! Field names match those of `account_store::MailEvent`; `docs/operate/mail-log.md` documents both.
+//! Field names match those of `account_store::MailEvent`; `docs/operate/logs.md` documents both.
 
 use mailstore::address::Address;
 use mailstore::command::{Command, MailboxCommand, MessageCommand};

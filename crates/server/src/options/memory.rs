@@ -311,7 +311,7 @@ mod tests {
         }
     }
 
-    /// `docs/operate/memory.md` lists these.
+    /// `docs/install/sizing.md` lists these.
     #[test]
     fn shares_follow_the_roles_and_the_engine() {
         let sled = [("storage.engine", "sled")];

@@ -5,7 +5,7 @@ use mailstore::name::MailboxName;
 use mailstore::support::{HistoryItem, HistoryKind, clipped};
 use mailstore::{AccountId, MailboxId, UidSet};
 
-/// One line of the mail log. `docs/operate/mail-log.md` documents the fields.
+/// One line of the mail log. `docs/operate/logs.md` documents the fields.
 #[derive(Clone, Debug, Default)]
 pub struct MailEvent {
     pub event: &'static str,

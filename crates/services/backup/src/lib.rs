@@ -3,7 +3,7 @@
 //! A [`Repository`] holds the files of each group of one cluster. [`LogArchive`] continuously archives committed
 //! entries, and [`GroupFiles::save`] periodically snapshots all accounts (a backup run); both read from a replica, the
 //! [`Source`]. [`Repository::account_at`] combines the two into an account's `mailstore` rows at a point in time.
-//! [`GroupFiles::prune`] deletes expired data, and [`Repository::verify`] detects damage. `docs/reference/backup.md` specifies
+//! [`GroupFiles::prune`] deletes expired data, and [`Repository::verify`] detects damage. `docs/internals/backups.md` specifies
 //! the format, which every later version can read.
 //!
 //! The crate deliberately knows nothing of Raft or replica placement, and does not write accounts back: the caller

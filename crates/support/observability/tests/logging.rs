@@ -192,7 +192,7 @@ fn login_attempts_go_only_to_the_auth_log() {
     assert_eq!(general, "");
     let line = fixture.auth.text();
     let (_, rest) = line.split_once(' ').expect("a time");
-    // The failregex of docs/reference/authentication-log.md matches this prefix.
+    // The failregex of docs/operate/logs.md matches this prefix.
     let prefix = "facteur auth: result=failed protocol=imap mechanism=PLAIN address=192.0.2.7 ";
     assert!(rest.starts_with(prefix), "{line}");
     assert!(rest.ends_with("user=\"alice@example.org\"\n"), "{line}");

@@ -33,7 +33,8 @@ pub fn reference() -> String {
          `key` of `[section]` can be set as `FACTEUR_SECTION__KEY`; lists\nare comma-separated there. An \
          unknown key is rejected with its position and the closest known name, and all\nproblems are \
          reported at once. `deploy/facteur.toml` is a sample file with every default.\n\nSizes are \
-         integers with the unit B, KiB, MiB, GiB or TiB. Durations are integers with ms, s, m, h or d.\n",
+         integers with the unit B, KiB, MiB, GiB or TiB. Durations are integers with ms, s, m, h or d.\n\
+         A listen address is `address:port`, such as \"[::1]:143\". An empty text or path is unset.\n",
     );
     for section in sections() {
         write_section(&mut text, &section);
@@ -58,10 +59,19 @@ fn write_section(text: &mut String, section: &SectionInfo) {
     let _ = write!(text, "\n## `[{}]`\n\n{}\n\n", section.name, prose(section.docs));
     text.push_str("| Option | Default | Description |\n|---|---|---|\n");
     for option in &section.options {
-        let about = format!("{} {}{}", prose(option.docs), sentence(&option.form), range(option));
+        let form =
+            if is_evident(&option.form) { String::new() } else { format!(" {}", sentence(&option.form)) };
+        let about = format!("{}{form}{}", prose(option.docs), range(option));
         let row = format!("`{}` | `{}` | {}", option.name, option.default, about.replace('|', "\\|"));
         let _ = writeln!(text, "| {row} |");
     }
+}
+
+/// Returns whether the default value and the reference's introduction already show a setting's type.
+fn is_evident(form: &str) -> bool {
+    let starts =
+        ["true or false", "whole number", "text", "path", "size,", "duration,", "list of: address:port"];
+    starts.iter().any(|start| form.starts_with(start)) && !form.contains("; or ")
 }
 
 fn comment(docs: &[&str]) -> String {

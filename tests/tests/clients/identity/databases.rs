@@ -123,10 +123,9 @@ impl MariaDb {
 
     /// Runs the query below a heading of the manual after each update, and compares the protocols that it admits.
     fn check_recipe(&self, heading: &str, tables: &str, cases: &[(&str, &str)]) {
-        let manual = std::fs::read_to_string(
-            cluster_tests::binary::repository().join("docs/operate/identity-recipes.md"),
-        )
-        .expect("the manual");
+        let manual =
+            std::fs::read_to_string(cluster_tests::binary::repository().join("docs/operate/identity.md"))
+                .expect("the manual");
         let query = manual
             .split_once(&format!("## {heading}\n"))
             .expect("the heading")

@@ -1,4 +1,4 @@
-//! Online rotation of the CA and of the session signing secret (docs/install/cluster-certificates.md).
+//! Online rotation of the CA and of the session signing secret (docs/install/cluster-maintenance.md).
 
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -21,7 +21,7 @@ section! {
         host_name: Option<String> = "";
         /// Memory that this process plans to use, from which it sizes the caches and buffers that are set to "auto".
         /// "auto" is the cgroup's memory limit or, without one, half of the machine's memory, but at least 1GiB of it.
-        /// A budget that is too small for the roles is refused. `docs/operate/memory.md` lists the shares.
+        /// A budget that is too small for the roles is refused. `docs/install/sizing.md` lists the shares.
         memory_budget_bytes: Auto<ByteSize> = "auto" in "1MiB" to "16TiB";
         /// Number of threads that serve connections; 0 for one per CPU.
         worker_threads: u32 = "0" in "0" to "1024";
@@ -54,13 +54,13 @@ section! {
         /// Log file; standard error if empty.
         file: Option<PathBuf> = "";
         /// Whether to log logins with user name and client address, in the fail2ban format of
-        /// `docs/reference/authentication-log.md`. Outside it and the audit log, names and addresses appear only if
+        /// `docs/operate/logs.md`. Outside it and the audit log, names and addresses appear only if
         /// `mail_addresses` is set.
         auth_log: bool = "true";
         /// File for the authentication log; the general log if empty.
         auth_log_file: Option<PathBuf> = "";
         /// Whether to log administrative changes, exports, restores and master logins as JSON lines, with the names of
-        /// the accounts (`docs/reference/audit-log.md`).
+        /// the accounts (`docs/operate/logs.md`).
         audit_log: bool = "true";
         /// File for the audit log; the general log if empty.
         audit_log_file: Option<PathBuf> = "";

@@ -196,7 +196,7 @@ async fn is_open((near, far): &mut (TlsStream<DuplexStream>, TlsStream<DuplexStr
     sent && near.read_exact(&mut byte).await.is_ok()
 }
 
-/// Follows docs/install/cluster-certificates.md. Each process reloads at a different time, and connections work throughout.
+/// Follows docs/install/cluster-maintenance.md. Each process reloads at a different time, and connections work throughout.
 #[tokio::test]
 async fn ca_rotation_keeps_connections_working() {
     let (directory, days) = (tempfile::tempdir().unwrap(), Arc::default());
