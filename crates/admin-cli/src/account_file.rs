@@ -7,7 +7,6 @@ mod quota;
 mod table;
 #[cfg(test)]
 mod tests;
-pub(crate) mod text;
 mod value;
 
 use std::collections::HashMap;
@@ -46,8 +45,6 @@ pub(crate) struct AccountFile {
     pub(crate) lines: Vec<Line>,
     /// Names of the ignored columns.
     pub(crate) ignored_columns: Vec<String>,
-    /// The assumed encoding, if it could not be detected.
-    pub(crate) guessed: Option<&'static str>,
 }
 
 /// One line of the file: an account or an error.
@@ -84,9 +81,9 @@ pub enum AccountFileError {
     /// The file contains no accounts.
     #[error("the file has no accounts")]
     Empty,
-    /// The file is not valid in this encoding.
-    #[error("the file is not valid {0}; select another encoding with --encoding")]
-    Encoding(&'static str),
+    /// The file is not text in the selected encoding.
+    #[error("{0}, or name its encoding with --encoding")]
+    Encoding(text_encoding::TextError),
 }
 
 /// Why a line is not added. A password may be in the wrong column, so only `Active` quotes a value, and only a word.
@@ -151,7 +148,8 @@ struct Switch {
 
 /// Parses an account file.
 pub(crate) fn read(bytes: &[u8], options: &FileOptions) -> Result<AccountFile, AccountFileError> {
-    let text::Text { text, guessed } = text::decode(bytes, options.encoding)?;
+    let encoding = options.encoding.unwrap_or(encoding_rs::UTF_8);
+    let text = text_encoding::decode_as(bytes, encoding).map_err(AccountFileError::Encoding)?;
     let (mut lines, ignored_columns) = if passwd::is_passwd_file(&text) {
         (passwd::read(&text, options), Vec::new())
     } else {
@@ -177,7 +175,7 @@ pub(crate) fn read(bytes: &[u8], options: &FileOptions) -> Result<AccountFile, A
             }
         }
     }
-    Ok(AccountFile { lines, ignored_columns, guessed })
+    Ok(AccountFile { lines, ignored_columns })
 }
 
 /// Parses a list of networks, as on the command line and in Dovecot's `allow_nets`.

@@ -56,10 +56,10 @@ fn read(file: &Path, bytes_max: u64, console: &mut Console<'_>) -> Result<Vec<u8
     content.map_err(|source| CliError::File { path: file.to_owned(), source })
 }
 
-/// Reads a text file in any common encoding, or standard input for `-`.
+/// Reads a text file, or standard input for `-`.
 fn read_text(file: &Path, bytes_max: u64, console: &mut Console<'_>) -> Result<String, CliError> {
-    let decoded = crate::account_file::text::decode(&read(file, bytes_max, console)?, None);
-    decoded.map(|decoded| decoded.text).map_err(|error| invalid(format!("{}: {error}", file.display())))
+    let decoded = text_encoding::decode(&read(file, bytes_max, console)?);
+    decoded.map_err(|error| invalid(format!("{}: {error}", file.display())))
 }
 
 fn invalid(message: String) -> CliError {

@@ -121,9 +121,6 @@ fn csv_dialects_and_encodings_parse_alike() {
         format!("Accounts of 2026,,,,,\n\n{TABLE}\n   \n,,,,,\n").into_bytes(),
         utf_16(&[0xff, 0xfe], u16::to_le_bytes),
         utf_16(&[0xfe, 0xff], u16::to_be_bytes),
-        utf_16(&[], u16::to_le_bytes),
-        utf_16(&[], u16::to_be_bytes),
-        WINDOWS_1252.encode(TABLE).0.into_owned(),
     ];
     for (number, variant) in variants.iter().enumerate() {
         assert_eq!(accounts(variant, &FileOptions::default()), expected(), "{number}");
@@ -131,14 +128,22 @@ fn csv_dialects_and_encodings_parse_alike() {
 }
 
 #[test]
-fn guessed_encoding_is_reported() {
-    let table = "address,password\nada@example.org,焦斐\n";
-    let (bytes, ..) = SHIFT_JIS.encode(table);
-    let guessed = read(&bytes, &FileOptions::default()).unwrap().guessed;
-    assert_eq!(guessed, Some("windows-1252"));
-    let options = FileOptions { encoding: Some(SHIFT_JIS), ..FileOptions::default() };
-    assert_eq!(accounts(&bytes, &options), accounts(table.as_bytes(), &FileOptions::default()));
-    assert_eq!(read(b"\xef\xbb\xbf\xff", &options).err(), Some(AccountFileError::Encoding("UTF-8")));
+fn encoding_is_never_guessed() {
+    for (encoding, password) in [(SHIFT_JIS, "焦斐"), (WINDOWS_1252, "sésame")] {
+        let table = format!("address,password\nada@example.org,{password}\n");
+        let (bytes, ..) = encoding.encode(&table);
+        assert_eq!(
+            read(&bytes, &FileOptions::default()).unwrap_err().to_string(),
+            "the file is not valid UTF-8; save it as UTF-8, or name its encoding with --encoding"
+        );
+        let options = FileOptions { encoding: Some(encoding), ..FileOptions::default() };
+        assert_eq!(accounts(&bytes, &options), accounts(table.as_bytes(), &FileOptions::default()));
+    }
+    let unmarked: Vec<u8> = TABLE.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let refused = read(&unmarked, &FileOptions::default()).unwrap_err();
+    assert_eq!(refused, AccountFileError::Encoding(text_encoding::TextError::Nul));
+    let options = FileOptions { encoding: Some(encoding_rs::UTF_16LE), ..FileOptions::default() };
+    assert_eq!(accounts(&unmarked, &options), expected());
 }
 
 #[test]

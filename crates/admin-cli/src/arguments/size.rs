@@ -1,7 +1,7 @@
 //! Parses human-readable sizes and limits.
 
-use host::size::UNITS;
 pub use host::size::human;
+pub(crate) use host::size::parse_size;
 
 /// A limit on the command line.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -23,25 +23,6 @@ pub(crate) fn count_limit(text: &str) -> Result<Limit, &'static str> {
     }
     let count = text.parse().map_err(|_| "expected a number or `none`")?;
     Ok(Limit(Some(count)))
-}
-
-/// Parses an integer size in bytes or binary units. `GiB` and `G` are both powers of 1024, as is conventional for
-/// mailboxes; `GB` is ambiguous and rejected.
-pub(crate) fn parse_size(text: &str) -> Option<u64> {
-    let text = text.trim();
-    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let number = digits.trim_end();
-    let unit = text.strip_prefix(digits)?.trim();
-    let number: u64 = number.parse().ok()?;
-    if unit.is_empty() || unit.eq_ignore_ascii_case("b") {
-        return Some(number);
-    }
-    let is_unit = |name: &str| {
-        unit.eq_ignore_ascii_case(name)
-            || name.get(..1).is_some_and(|letter| unit.eq_ignore_ascii_case(letter))
-    };
-    let (_, bytes) = UNITS.iter().find(|(name, _)| is_unit(name))?;
-    number.checked_mul(*bytes)
 }
 
 #[cfg(test)]

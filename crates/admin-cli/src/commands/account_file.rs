@@ -44,7 +44,7 @@ pub struct FileArguments {
     /// Unit for quotas in the file that have none: B for PostfixAdmin, M for iRedMail
     #[arg(long, value_name = "UNIT", requires = "file", value_parser = parse_unit)]
     quota_unit: Option<u64>,
-    /// Encoding of the file, e.g. windows-1250; UTF-8 and UTF-16 are detected automatically
+    /// Encoding of the file, e.g. windows-1252, if it is not UTF-8 and has no byte-order mark
     #[arg(long, value_name = "NAME", requires = "file", value_parser = parse_encoding)]
     encoding: Option<&'static Encoding>,
 }
@@ -90,12 +90,6 @@ pub(super) async fn add(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let file = account_file::read(&read(path, LIST_BYTES_MAX, console)?, &arguments.options())?;
-    if let Some(encoding) = file.guessed {
-        writeln!(
-            console.errors,
-            "facteur: assuming the file is {encoding}; select another encoding with --encoding"
-        )?;
-    }
     if !file.ignored_columns.is_empty() {
         writeln!(console.errors, "facteur: ignoring columns: {}", file.ignored_columns.join(", "))?;
     }

@@ -22,13 +22,16 @@ pub(crate) struct Body {
 const LINE_BYTES_MAX: usize = 998;
 
 impl Body {
-    /// Creates a UTF-8 `text/plain` body.
+    /// Creates a UTF-8 `text/plain` body, in quoted-printable (RFC 2045 §6.7) if necessary.
     pub fn of_text(text: &str) -> Self {
         let text = with_line_ends(text.as_bytes());
         let is_plain =
             text.is_ascii() && text.split(|byte| *byte == b'\n').all(|line| line.len() <= LINE_BYTES_MAX);
-        let (encoding, bytes) =
-            if is_plain { ("7bit", text) } else { ("quoted-printable", quoted_printable(&text)) };
+        let (encoding, bytes) = if is_plain {
+            ("7bit", text)
+        } else {
+            ("quoted-printable", encodify::qp::BODY.encode(&text).into_bytes())
+        };
         let fields =
             format!("Content-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: {encoding}\r\n");
         Self { fields: fields.into_bytes(), bytes }
@@ -88,41 +91,6 @@ fn with_line_ends(text: &[u8]) -> Vec<u8> {
         let line = line.strip_suffix(b"\n").unwrap_or(line);
         out.extend_from_slice(line.strip_suffix(b"\r").unwrap_or(line));
         out.extend_from_slice(b"\r\n");
-    }
-    out
-}
-
-/// Encodes text whose lines end with CRLF (RFC 2045 §6.7).
-fn quoted_printable(text: &[u8]) -> Vec<u8> {
-    const LINE_CHARS_MAX: usize = 75;
-    let mut out = Vec::with_capacity(text.len() + text.len() / 4);
-    let mut line_len = 0;
-    let mut rest = text;
-    while let Some((byte, behind)) = rest.split_first() {
-        if let Some(next_line) = rest.strip_prefix(b"\r\n") {
-            out.extend_from_slice(b"\r\n");
-            line_len = 0;
-            rest = next_line;
-            continue;
-        }
-        let ends_line = behind.starts_with(b"\r\n");
-        let is_plain = match byte {
-            b' ' | b'\t' => !ends_line,
-            b'=' => false,
-            byte => byte.is_ascii_graphic(),
-        };
-        let width = if is_plain { 1 } else { 3 };
-        if line_len + width > LINE_CHARS_MAX {
-            out.extend_from_slice(b"=\r\n");
-            line_len = 0;
-        }
-        if is_plain {
-            out.push(*byte);
-        } else {
-            out.extend_from_slice(format!("={byte:02X}").as_bytes());
-        }
-        line_len += width;
-        rest = behind;
     }
     out
 }

@@ -2,7 +2,10 @@
 //!
 //! [`text_in`] does not use an XML parser, which would reject malformed requests that it accepts.
 
+use std::borrow::Cow;
+
 use quick_xml::Writer;
+use quick_xml::escape::unescape;
 use quick_xml::events::{BytesEnd, BytesStart, BytesText, Event};
 
 /// An XML document under construction. All text is escaped.
@@ -55,9 +58,8 @@ fn printable(text: &str) -> String {
 pub(crate) fn text_in(document: &str, tag: &str) -> Option<String> {
     let (_, rest) = document.split_once(&format!("<{tag}>"))?;
     let (text, _) = rest.split_once("</")?;
-    let plain = text.replace("&lt;", "<").replace("&gt;", ">").replace("&quot;", "\"").replace("&apos;", "'");
-    // Last, so that nothing is unescaped twice.
-    Some(plain.replace("&amp;", "&"))
+    // A request may leave the `&` of an address unescaped.
+    Some(unescape(text).map_or_else(|_| text.to_owned(), Cow::into_owned))
 }
 
 #[cfg(test)]
@@ -74,6 +76,7 @@ mod tests {
         assert_eq!(written, expected);
         assert_eq!(text_in(&written, "d").as_deref(), Some("</d>&x'"));
         assert_eq!(text_in("<d>&amp;lt;</d>", "d").as_deref(), Some("&lt;"));
+        assert_eq!(text_in("<d>a&b</d>", "d").as_deref(), Some("a&b"));
         assert_eq!(text_in("<d>", "d"), None);
     }
 }

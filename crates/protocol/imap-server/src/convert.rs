@@ -237,13 +237,7 @@ pub(crate) fn parse_thread_id(text: &str) -> Option<ThreadId> {
 }
 
 fn parse_object_id(kind: char, text: &str) -> Option<[u8; 12]> {
-    let digits = text.strip_prefix(kind).filter(|digits| digits.len() == 24)?;
-    let mut id = [0; 12];
-    for (byte, pair) in id.iter_mut().zip(digits.as_bytes().chunks(2)) {
-        let pair = std::str::from_utf8(pair).ok()?;
-        *byte = u8::from_str_radix(pair, 16).ok()?;
-    }
-    Some(id)
+    hex::FromHex::from_hex(text.strip_prefix(kind)?).ok()
 }
 
 #[cfg(test)]

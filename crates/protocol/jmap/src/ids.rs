@@ -11,11 +11,8 @@ pub(crate) fn hex(prefix: &str, bytes: &[u8]) -> String {
 
 /// The inverse of [`hex()`]. Each value has one text.
 pub(crate) fn parse_hex<const N: usize>(prefix: &str, text: &str) -> Option<[u8; N]> {
-    let digits = text.strip_prefix(prefix).filter(|digits| digits.len() == 2 * N)?;
     let mut bytes = [0; N];
-    for (index, byte) in bytes.iter_mut().enumerate() {
-        *byte = u8::from_str_radix(digits.get(2 * index..2 * index + 2)?, 16).ok()?;
-    }
+    hex::decode_to_slice(text.strip_prefix(prefix)?, &mut bytes).ok()?;
     (hex(prefix, &bytes) == text).then_some(bytes)
 }
 

@@ -182,12 +182,8 @@ impl Message {
 fn own_id(name: &str) -> Option<EmailId> {
     let digits = name.strip_prefix('M')?;
     let (digits, copy) = digits.split_once('-').unwrap_or((digits, ""));
-    let is_hex = |digit: u8| matches!(digit, b'0'..=b'9' | b'a'..=b'f');
-    let is_own = digits.len() == 24 && digits.bytes().all(is_hex) && copy.bytes().all(|c| c.is_ascii_digit());
-    let mut id = [0; 12];
-    for (byte, offset) in id.iter_mut().zip((0..).step_by(2)) {
-        *byte = u8::from_str_radix(digits.get(offset..offset + 2)?, 16).ok()?;
-    }
+    let id: [u8; 12] = hex::FromHex::from_hex(digits).ok()?;
+    let is_own = hex::encode(id) == digits && copy.bytes().all(|c| c.is_ascii_digit());
     is_own.then_some(EmailId(id))
 }
 

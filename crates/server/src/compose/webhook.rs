@@ -55,7 +55,7 @@ pub fn receiver(settings: &Settings) -> Result<Option<ConfiguredReceiver>, Failu
 }
 
 fn secrets(file: &Path, content: std::io::Result<Vec<u8>>) -> Result<Secrets, String> {
-    let parsed = content.map_err(|error| error.to_string()).and_then(|content| Ok(Secrets::parse(&content)?));
+    let parsed = content.map_err(|error| error.to_string()).and_then(|content| Secrets::parse(&content));
     parsed.map_err(|cause| format!("settings: `webhook.secret_file`: {}: {cause}", file.display()))
 }
 

@@ -17,21 +17,17 @@ impl Secrets {
     ///
     /// # Errors
     /// What is wrong with the file, without any of its text.
-    pub fn parse(file: &[u8]) -> Result<Self, &'static str> {
-        let text = std::str::from_utf8(file)
-            .ok()
-            .filter(|text| !text.contains('\0'))
-            .ok_or("the file is not in UTF-8")?;
+    pub fn parse(file: &[u8]) -> Result<Self, String> {
+        let text = text_encoding::decode(file).map_err(|error| error.to_string())?;
         let key = |line: &str| {
             let key = BASE64_STANDARD.decode(line.trim_prefix(PREFIX)).ok();
             let key = key.filter(|key| KEY_BYTES.contains(&key.len()));
             key.map(|key| hmac::Key::new(hmac::HMAC_SHA256, &key)).ok_or("a secret must be 24 to 64 bytes in base64, on one line; create one with `openssl rand -base64 32`")
         };
-        let keys: Vec<_> =
-            text.trim_start_matches('\u{feff}').split_whitespace().map(key).collect::<Result<_, _>>()?;
+        let keys: Vec<_> = text.split_whitespace().map(key).collect::<Result<_, &str>>()?;
         match keys.len() {
             1 | 2 => Ok(Self(keys)),
-            _ => Err("the file must hold one secret, or two during a rotation"),
+            _ => Err("the file must hold one secret, or two during a rotation".to_owned()),
         }
     }
 
@@ -50,7 +46,7 @@ mod tests {
 
     const SECRET: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
 
-    fn signature(file: &str) -> Result<String, &'static str> {
+    fn signature(file: &str) -> Result<String, String> {
         Secrets::parse(file.as_bytes()).map(|secrets| secrets.sign("evt_1", 1_700_000_000, b"{}"))
     }
 

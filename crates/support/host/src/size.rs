@@ -1,12 +1,12 @@
-//! Formats sizes for people.
+//! Parses and formats sizes for people.
 
-/// The units, largest first.
-pub const UNITS: [(&str, u64); 4] = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
+use settings::SIZE_UNITS;
+pub use settings::parse_size;
 
 /// Formats a size with at most one decimal, rounding down.
 #[must_use]
 pub fn human(bytes: u64) -> String {
-    let Some((name, unit)) = UNITS.iter().find(|(_, unit)| bytes >= *unit) else {
+    let Some((name, unit)) = SIZE_UNITS.iter().find(|(_, unit)| *unit > 1 && bytes >= *unit) else {
         return format!("{bytes} B");
     };
     let tenths = u128::from(bytes) * 10 / u128::from(*unit);

@@ -2,20 +2,24 @@
 
 use std::time::Duration;
 
+use crate::size::number_and_unit;
+
 const UNITS: &[(&str, u64)] = &[("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
 
 /// Parses `500ms`, `30s`, `5m`, `24h`, `30d` or `0`. A bare number other than zero is rejected.
 pub fn parse(text: &str) -> Result<Duration, String> {
     let text = text.trim();
-    let digits = text.trim_end_matches(|c: char| !c.is_ascii_digit());
-    let unit = text.get(digits.len()..).unwrap_or_default().trim();
-    let refused = || format!("`{text}` is not a duration; expected a whole number with ms, s, m, h or d");
-    let number: u64 = digits.trim().parse().map_err(|_| refused())?;
-    if number == 0 && unit.is_empty() {
-        return Ok(Duration::ZERO);
+    let (number, unit) = number_and_unit(text);
+    // humantime knows more units, and would read `5M` as five months.
+    let has_unit = text == "0" || UNITS.iter().any(|(name, _)| *name == unit);
+    if !has_unit || number.parse::<u64>().is_err() {
+        return Err(format!("`{text}` is not a duration; expected a whole number with ms, s, m, h or d"));
     }
-    let (_, millis) = UNITS.iter().find(|(name, _)| *name == unit).ok_or_else(refused)?;
-    number.checked_mul(*millis).map(Duration::from_millis).ok_or_else(|| format!("`{text}` is too long"))
+    match humantime::parse_duration(text) {
+        Ok(duration) if u64::try_from(duration.as_millis()).is_ok() => Ok(duration),
+        Ok(_) | Err(humantime::DurationError::NumberOverflow) => Err(format!("`{text}` is too long")),
+        Err(error) => Err(format!("`{text}` is not a duration: {error}")),
+    }
 }
 
 /// Formats a duration with the largest unit that divides it, truncated to milliseconds.
@@ -40,14 +44,15 @@ mod tests {
 
     #[test]
     fn invalid_durations_are_rejected() {
-        for text in ["", "30", "30sec", "1.5s", "-1s", "s", "99999999999999999999s", "999999999999999d"] {
+        for text in ["", "30", "30sec", "5M", "1.5s", "-1s", "s", "99999999999999999999s", "999999999999999d"]
+        {
             assert!(parse(text).is_err(), "{text}");
         }
     }
 
     proptest::proptest! {
         #[test]
-        fn durations_round_trip(millis: u64) {
+        fn durations_round_trip(millis in 0..=u64::MAX / 1_000_000) {
             let duration = Duration::from_millis(millis);
             proptest::prop_assert_eq!(parse(&format(duration)), Ok(duration));
         }

@@ -63,4 +63,4 @@ pub use sections::{
 pub use settings::{Settings, options};
 pub use shared::USER_LOOKUP_KEYS;
 pub use show::{Effective, without_path};
-pub use size::ByteSize;
+pub use size::{ByteSize, SIZE_UNITS, parse_size};

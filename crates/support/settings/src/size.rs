@@ -9,8 +9,28 @@ use std::str::FromStr;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ByteSize(u64);
 
-const UNITS: &[(&str, u64)] =
-    &[("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1)];
+/// The units of sizes, largest first.
+pub const SIZE_UNITS: [(&str, u64); 5] =
+    [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1)];
+
+/// Parses an integer size in bytes or binary units. `GiB` and `G` are both powers of 1024, as is conventional for
+/// mailboxes; `GB` is ambiguous and rejected.
+pub fn parse_size(text: &str) -> Option<u64> {
+    let (number, unit) = number_and_unit(text);
+    let unit = if unit.is_empty() { "B" } else { unit };
+    let is_unit = |name: &str| {
+        [Some(name), name.get(..1)].into_iter().flatten().any(|name| unit.eq_ignore_ascii_case(name))
+    };
+    let (_, factor) = SIZE_UNITS.iter().find(|(name, _)| is_unit(name))?;
+    number.parse::<u64>().ok()?.checked_mul(*factor)
+}
+
+/// Splits a quantity before the letters that end it.
+pub(crate) fn number_and_unit(text: &str) -> (&str, &str) {
+    let text = text.trim();
+    let (number, unit) = text.split_at(text.trim_end_matches(|c: char| c.is_ascii_alphabetic()).len());
+    (number.trim_end(), unit)
+}
 
 impl ByteSize {
     /// Returns the size of this many bytes.
@@ -34,23 +54,19 @@ impl FromStr for ByteSize {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim();
-        let digits = text.trim_end_matches(|c: char| !c.is_ascii_digit());
-        let unit = text.get(digits.len()..).unwrap_or_default().trim();
-        let refused =
-            || format!("`{text}` is not a size; expected a whole number with B, KiB, MiB, GiB or TiB");
-        let number: u64 = digits.trim().parse().map_err(|_| refused())?;
-        if number == 0 && unit.is_empty() {
-            return Ok(Self(0));
+        let (_, unit) = number_and_unit(text);
+        let has_unit = SIZE_UNITS.iter().any(|(name, _)| *name == unit);
+        match parse_size(text) {
+            Some(bytes) if has_unit || text == "0" => Ok(Self(bytes)),
+            _ => Err(format!("`{text}` is not a size; expected a whole number with B, KiB, MiB, GiB or TiB")),
         }
-        let (_, factor) = UNITS.iter().find(|(name, _)| *name == unit).ok_or_else(refused)?;
-        number.checked_mul(*factor).map(Self).ok_or_else(|| format!("`{text}` is too large"))
     }
 }
 
 impl fmt::Display for ByteSize {
     /// Formats the size with the largest unit that divides it, so that it round-trips.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let exact = UNITS.iter().find(|(_, factor)| self.0 != 0 && self.0.is_multiple_of(*factor));
+        let exact = SIZE_UNITS.iter().find(|(_, factor)| self.0 != 0 && self.0.is_multiple_of(*factor));
         match exact {
             Some((unit, factor)) => write!(f, "{}{unit}", self.0 / factor),
             None => f.write_str("0"),

@@ -63,6 +63,8 @@ pub(super) enum Crypt {
 /// The fields of a SHA-CRYPT hash.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct ShaCrypt {
+    /// The whole hash, as it was given.
+    pub(super) text: String,
     rounds: sha_crypt::Params,
     salt: String,
     hash: String,
@@ -74,8 +76,8 @@ impl Crypt {
         let (kind, rest) =
             text.strip_prefix('$').and_then(|text| text.split_once('$')).ok_or(AuthError::UnsupportedHash)?;
         match kind {
-            "5" => parse_sha_crypt(rest, 43).map(Self::Sha256),
-            "6" => parse_sha_crypt(rest, 86).map(Self::Sha512),
+            "5" => parse_sha_crypt(text, 43).map(Self::Sha256),
+            "6" => parse_sha_crypt(text, 86).map(Self::Sha512),
             "1" => {
                 let (salt, hash) = rest.split_once('$').ok_or(AuthError::MalformedHash)?;
                 // Some tools append further fields, which are ignored.
@@ -107,10 +109,10 @@ impl Crypt {
             verify_slices_are_equal(letters.as_bytes(), computed.as_bytes()).is_ok()
         };
         match self {
-            Self::Sha256(ShaCrypt { rounds, salt, hash }) => {
+            Self::Sha256(ShaCrypt { rounds, salt, hash, .. }) => {
                 is(hash, &encode(&sha256_crypt(bytes, salt.as_bytes(), *rounds), &SHA256_ORDER))
             }
-            Self::Sha512(ShaCrypt { rounds, salt, hash }) => {
+            Self::Sha512(ShaCrypt { rounds, salt, hash, .. }) => {
                 is(hash, &encode(&sha512_crypt(bytes, salt.as_bytes(), *rounds), &SHA512_ORDER))
             }
             Self::Md5(salt, hash) => is(hash, &md5_crypt(bytes, salt.as_bytes())),
@@ -149,9 +151,9 @@ fn is_in_alphabet(text: &str) -> bool {
     text.bytes().all(|byte| ALPHABET.contains(&byte))
 }
 
-/// Parses `[rounds=N$]salt$hash`.
-fn parse_sha_crypt(rest: &str, hash_length: usize) -> Result<ShaCrypt, AuthError> {
-    let mut fields = rest.split('$');
+/// Parses `$id$[rounds=N$]salt$hash`.
+fn parse_sha_crypt(text: &str, hash_length: usize) -> Result<ShaCrypt, AuthError> {
+    let mut fields = text.split('$').skip(2);
     let mut field = fields.next().unwrap_or_default();
     let mut rounds = SHA_CRYPT_DEFAULT_ROUNDS;
     if let Some(given) = field.strip_prefix("rounds=") {
@@ -170,7 +172,7 @@ fn parse_sha_crypt(rest: &str, hash_length: usize) -> Result<ShaCrypt, AuthError
         && is_in_alphabet(hash)
         && fields.next().is_none();
     if valid {
-        Ok(ShaCrypt { rounds, salt: salt.to_owned(), hash: hash.to_owned() })
+        Ok(ShaCrypt { text: text.to_owned(), rounds, salt: salt.to_owned(), hash: hash.to_owned() })
     } else {
         Err(AuthError::MalformedHash)
     }

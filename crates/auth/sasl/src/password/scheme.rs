@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 use super::crypt::{Crypt, yescrypt_memory_kib};
 use super::des::lanman;
 use super::digest::{HashFunction, hmac_md5_states};
-use super::value::{Value, base64, hex};
+use super::value::{Value, base64};
 use super::{
     LANES_MAX, MEMORY_KIB_MAX, NEW_BCRYPT_COST_MAX, NEW_MEMORY_KIB_MAX, NEW_MEMORY_KIB_TIMES_PASSES_MAX,
     PASSES_MAX, verify_argon2,
@@ -134,10 +134,11 @@ impl Scheme {
 
     /// Returns the text of a hash that the first release supports: argon2 and SHA-crypt.
     pub(super) fn bare(&self) -> Option<&str> {
-        let (Self::Argon2(text) | Self::Crypt(Crypt::Sha256(text) | Crypt::Sha512(text))) = self else {
-            return None;
-        };
-        Some(text)
+        match self {
+            Self::Argon2(text) => Some(text.as_str()),
+            Self::Crypt(Crypt::Sha256(hash) | Crypt::Sha512(hash)) => Some(hash.text.as_str()),
+            _ => None,
+        }
     }
 
     /// Returns whether the hash is within the limits for new ones. Parsing has limited the rounds of the other schemes.
@@ -265,7 +266,7 @@ fn read_pbkdf2(text: &str) -> Result<Scheme, AuthError> {
     let ["", "1", salt, count, key] = fields[..] else {
         return Err(AuthError::MalformedHash);
     };
-    let key = hex(key).filter(|key| key.len() == 20);
+    let key = hex::decode(key).ok().filter(|key| key.len() == 20);
     Ok(Scheme::Pbkdf2 {
         rounds: read_rounds(count)?,
         salt: salt.to_owned(),

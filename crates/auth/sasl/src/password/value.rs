@@ -24,7 +24,7 @@ enum Encoding {
 impl Encoding {
     fn decode(self, text: &str) -> Option<Vec<u8>> {
         match self {
-            Self::Hex => hex(text),
+            Self::Hex => hex::decode(text).ok(),
             Self::Base64 => BASE64.decode(text).ok(),
         }
     }
@@ -90,12 +90,4 @@ impl<'a> Value<'a> {
 /// Decodes base64, with or without padding.
 pub(super) fn base64(text: &str) -> Result<Vec<u8>, AuthError> {
     BASE64.decode(text).map_err(|_| AuthError::MalformedHash)
-}
-
-/// Decodes hex, in either case.
-pub(super) fn hex(text: &str) -> Option<Vec<u8>> {
-    let digits: Option<Vec<u8>> =
-        text.chars().map(|digit| digit.to_digit(16).and_then(|digit| u8::try_from(digit).ok())).collect();
-    let digits = digits.filter(|digits| digits.len().is_multiple_of(2))?;
-    Some(digits.chunks(2).map(|pair| pair.iter().fold(0, |byte, digit| (byte << 4) | digit)).collect())
 }

@@ -5,8 +5,7 @@ pub(super) struct Html(String);
 
 /// Escapes text.
 pub(super) fn text(text: impl AsRef<str>) -> Html {
-    let text = text.as_ref().replace('&', "&amp;");
-    Html(text.replace('<', "&lt;").replace('>', "&gt;"))
+    Html(quick_xml::escape::partial_escape(text.as_ref()).into_owned())
 }
 
 /// Escapes text, and sets what it has in backticks as code.

@@ -1,5 +1,7 @@
 //! Email notifications (RFC 5436) and `mailto:` URIs (RFC 6068).
 
+use percent_encoding::{percent_decode_str, percent_encode_byte};
+
 use super::{Body, address_field, field, message_id, token};
 use crate::mail::Mail;
 use crate::mail::address::{NamedAddress, mailbox_list};
@@ -91,7 +93,7 @@ pub(crate) fn encoded(bytes: &[u8], kept: &[u8]) -> String {
         if byte.is_ascii_alphanumeric() || kept.contains(byte) {
             out.push(char::from(*byte));
         } else {
-            out.push_str(&format!("%{byte:02X}"));
+            out.push_str(percent_encode_byte(*byte));
         }
     }
     out
@@ -99,22 +101,10 @@ pub(crate) fn encoded(bytes: &[u8], kept: &[u8]) -> String {
 
 /// Percent-decodes text; `None` if it is malformed.
 pub(crate) fn decoded(text: &str) -> Option<String> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((byte, behind)) = rest.split_first() {
-        if *byte == b'%' {
-            let digits = std::str::from_utf8(behind.get(..2)?).ok()?;
-            if !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-                return None;
-            }
-            bytes.push(u8::from_str_radix(digits, 16).ok()?);
-            rest = behind.get(2..)?;
-        } else {
-            bytes.push(*byte);
-            rest = behind;
-        }
-    }
-    String::from_utf8(bytes).ok()
+    let decoded = percent_decode_str(text).decode_utf8().ok()?;
+    // Each valid escape shortens the text by two bytes.
+    let is_valid = decoded.len() + 2 * text.matches('%').count() == text.len();
+    is_valid.then(|| decoded.into_owned())
 }
 
 /// The inputs of a notification.

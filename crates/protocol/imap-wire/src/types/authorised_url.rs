@@ -140,12 +140,7 @@ fn token_of(text: &str) -> Option<Vec<u8>> {
     if !mechanism.eq_ignore_ascii_case(INTERNAL) || digits.len() < TOKEN_DIGITS_MIN {
         return None;
     }
-    let value = |digit: u8| char::from(digit).to_digit(16).and_then(|value| u8::try_from(value).ok());
-    let bytes = digits.as_bytes().chunks(2).map(|pair| match pair {
-        [high, low] => Some((value(*high)? << 4) | value(*low)?),
-        _ => None,
-    });
-    bytes.collect()
+    hex::decode(digits).ok()
 }
 
 /// `date-time` (RFC 3339 §5.6); fractional seconds are ignored.

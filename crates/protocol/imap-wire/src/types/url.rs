@@ -106,17 +106,11 @@ fn partial_range(text: &str) -> Option<Partial> {
     Some(Partial { origin, length })
 }
 
+/// Percent-decodes text; `None` if a `%` is not followed by two hex digits.
 pub(super) fn decoded(text: &str) -> Option<Vec<u8>> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text;
-    while let Some((plain, encoded)) = rest.split_once('%') {
-        bytes.extend_from_slice(plain.as_bytes());
-        let digits = encoded.get(..2).filter(|digits| !digits.starts_with('+'))?;
-        bytes.push(u8::from_str_radix(digits, 16).ok()?);
-        rest = encoded.get(2..)?;
-    }
-    bytes.extend_from_slice(rest.as_bytes());
-    Some(bytes)
+    let bytes: Vec<u8> = percent_encoding::percent_decode_str(text).collect();
+    // Each valid escape shortens the text by two bytes.
+    (bytes.len() + 2 * text.matches('%').count() == text.len()).then_some(bytes)
 }
 
 #[cfg(test)]

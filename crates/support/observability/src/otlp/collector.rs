@@ -68,8 +68,8 @@ impl Collector {
         }
         let mut headers = HeaderMap::new();
         if let Some(path) = &self.headers_file {
-            let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
-            let parsed = text.and_then(|text| parse_headers(&text));
+            let file = std::fs::read(path).map_err(|error| error.to_string());
+            let parsed = file.and_then(|file| parse_headers(&file));
             headers = parsed.map_err(|problem| file_error("headers file", path, problem))?;
         }
         Ok(Credentials { tls, headers })
@@ -81,16 +81,16 @@ fn file_error(what: &'static str, path: &Path, problem: String) -> Error {
 }
 
 /// Parses lines of `name: value` or `name=value`. An error does not quote its line, which may hold a secret.
-fn parse_headers(text: &str) -> Result<HeaderMap, String> {
+fn parse_headers(file: &[u8]) -> Result<HeaderMap, String> {
     let parse = |line: &str| {
         let (name, value) = line.split_once([':', '='])?;
         let mut value = HeaderValue::try_from(value.trim()).ok().filter(|value| value.to_str().is_ok())?;
         value.set_sensitive(true);
         Some((HeaderName::try_from(name.trim()).ok()?, value))
     };
-    let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+    let text = text_encoding::decode(file).map_err(|error| error.to_string())?;
     let mut headers = HeaderMap::new();
-    for (line, number) in text.split(['\n', '\r']).map(str::trim).zip(1..) {
+    for (line, number) in text.lines().map(str::trim).zip(1..) {
         if !line.is_empty() && !line.starts_with('#') {
             let added = parse(line).and_then(|(name, value)| headers.try_append(name, value).ok());
             added.ok_or_else(|| format!("line {number} is not `name: value` in ASCII"))?;
@@ -110,7 +110,7 @@ mod tests {
             "\u{feff}# For the collector\r\n\r\nAuthorization=Basic YQ== \r\n X-Tenant = a:b\r\n",
             "authorization:Basic YQ==\rx-tenant:a:b\r",
         ] {
-            let headers = parse_headers(text).expect(text);
+            let headers = parse_headers(text.as_bytes()).expect(text);
             assert_eq!(headers.len(), 2);
             assert!(headers["authorization"] == "Basic YQ==" && headers["x-tenant"] == "a:b", "{text}");
         }
@@ -118,9 +118,10 @@ mod tests {
 
     #[test]
     fn invalid_header_is_named_by_its_line_only() {
-        for line in ["Bearer secret", "Bearer secret==", ": secret", "key: “secret”", "k\0e\0y\0:\0"] {
-            let problem = parse_headers(&format!("a: b\r\n{line}")).expect_err(line);
+        for line in ["Bearer secret", "Bearer secret==", ": secret", "key: “secret”"] {
+            let problem = parse_headers(format!("a: b\r\n{line}").as_bytes()).expect_err(line);
             assert_eq!(problem, "line 2 is not `name: value` in ASCII");
         }
+        assert!(parse_headers(b"k\0e\0y\0:\0").is_err_and(|problem| problem.contains("UTF-16")));
     }
 }

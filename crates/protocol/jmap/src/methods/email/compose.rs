@@ -13,7 +13,7 @@ use mail_message::limits::PARTS_MAX;
 use serde_json::{Value, json};
 
 use super::headers::{HeaderProperty, is_word, one_line};
-use super::line_ends::{as_attached_message, is_binary, is_plain_message};
+use super::line_ends::{as_attached_message, is_plain_message};
 use super::media_type::{MediaType, is_token};
 use crate::call::Call;
 use crate::error::{Failure, MethodError, SetError};
@@ -259,12 +259,7 @@ impl<'a> Builder<'a> {
         for (attribute, value) in media_type.parameters {
             content_type = content_type.attribute(attribute, value);
         }
-        let (type_field, contents) = if content_type.is_text() || matches!(contents, BodyPart::Text(_)) {
-            with_safe_encoding(contents)
-        } else {
-            ("Content-Type", contents)
-        };
-        let mut headers: Fields<'a> = vec![(type_field.into(), content_type.into())];
+        let mut headers: Fields<'a> = vec![("Content-Type".into(), content_type.into())];
         if is_message {
             headers.push(("Content-Transfer-Encoding".into(), Raw::new("8bit").into()));
         }
@@ -298,19 +293,6 @@ impl<'a> Builder<'a> {
             (None, None, None) if part["type"] == "text/plain" => ("text/plain", BodyPart::Text("".into())),
             _ => return Err("a part has one of partId, blobId and subParts"),
         })
-    }
-}
-
-/// Returns the name for the Content-Type field and the content, such that text with a NUL or a stray carriage return gets Base64.
-///
-/// mail-builder would label it `7bit`, and has no option for the encoding. It recognises a text file only by the usual spelling of the name.
-fn with_safe_encoding(contents: BodyPart<'_>) -> (&'static str, BodyPart<'_>) {
-    match contents {
-        BodyPart::Text(text) if is_binary(text.as_bytes()) => {
-            ("Content-type", BodyPart::Binary(text.into_owned().into_bytes().into()))
-        }
-        BodyPart::Binary(ref bytes) if is_binary(bytes) => ("Content-type", contents),
-        plain => ("Content-Type", plain),
     }
 }
 

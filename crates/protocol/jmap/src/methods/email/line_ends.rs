@@ -8,7 +8,7 @@ use crate::error::Failure;
 use crate::memory::Reservation;
 
 /// Returns whether content has a NUL, or a carriage return that ends no line (RFC 2045 §2.7).
-pub(super) fn is_binary(content: &[u8]) -> bool {
+fn is_binary(content: &[u8]) -> bool {
     content.contains(&0) || content.ends_with(b"\r") || has_stray_return(content)
 }
 
