@@ -1,73 +1,66 @@
 //! A single HTTP request and its response.
-//!
-//! It uses hyper directly because reqwest cannot connect through [`MailClient`], which applies the TLS policy and the
-//! handshake timeout.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use http::header::{CONNECTION, HOST, USER_AGENT};
-use http::{HeaderValue, Request, Response, Uri};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use http::header::CONNECTION;
+use http::{HeaderValue, Request, Response};
+use http_body_util::{BodyExt, Limited};
+use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use tls::MailClient;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::task::JoinSet;
 
 use crate::endpoint::Endpoint;
 use crate::error::HttpError;
 
-/// Maximum size of the response header.
-const HEADER_BYTES_MAX: usize = 64 * 1024;
 /// How long an unwanted response body is read, so that its connection can be used again.
 const BODY_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// Calls services over HTTP/1.1.
+/// Calls services over HTTP/1.1, without a proxy and without following redirects.
 #[derive(Debug, Clone)]
 pub struct HttpClient {
-    /// Verifies server certificates.
-    pub tls: MailClient,
-    /// Maximum size of a response body.
-    pub response_bytes_max: usize,
-    /// TLS handshake timeout.
-    pub handshake_max: Duration,
+    client: reqwest::Client,
+    response_bytes_max: usize,
 }
 
 impl HttpClient {
-    /// Sends a request on a new connection and returns the response, whatever its status. The request's path and `Host`
-    /// are set from `endpoint`.
+    /// Returns a client that verifies servers with `tls`. `connect_timeout` includes the lookup and the TLS handshake.
+    #[must_use]
+    pub fn new(tls: &MailClient, response_bytes_max: usize, connect_timeout: Duration) -> Self {
+        let client = reqwest::Client::builder()
+            .user_agent(concat!("Facteur/", env!("CARGO_PKG_VERSION")))
+            .tls_backend_preconfigured(Arc::unwrap_or_clone(tls.config()))
+            .dns_resolver(Resolver)
+            .no_proxy()
+            .redirect(reqwest::redirect::Policy::none())
+            .http1_only()
+            .connect_timeout(connect_timeout)
+            .build()
+            .expect("invariant: reqwest uses the same version of rustls");
+        Self { client, response_bytes_max }
+    }
+
+    /// Sends a request to `endpoint` and returns the response, whatever its status. The connection is not used again.
     ///
     /// # Errors
     /// Fails if there is no connection, no response, or the response exceeds the size limit.
     pub fn send<'a>(
         &'a self,
         endpoint: &'a Endpoint,
-        request: Request<Bytes>,
+        mut request: Request<Bytes>,
     ) -> BoxFuture<'a, Result<Response<Bytes>, HttpError>> {
+        // Callers do not retry, and the service may close an idle connection just as a request is sent.
+        request.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         Box::pin(async move {
-            let request = addressed(request, endpoint)?;
-            self.exchange(self.connect(endpoint).await?, request).await
+            let (head, body) = self.execute(endpoint, request).await?.into_parts();
+            let body = Limited::new(body, self.response_bytes_max).collect().await;
+            let body = body.map_err(|_| HttpError::ResponseBody(self.response_bytes_max))?;
+            Ok(Response::from_parts(head, body.to_bytes()))
         })
     }
 
-    /// Sends the only request of a connection.
-    async fn exchange(
-        &self,
-        mut connection: HttpConnection,
-        mut request: Request<Bytes>,
-    ) -> Result<Response<Bytes>, HttpError> {
-        request.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-        let response = connection.sender.send_request(request.map(Full::new)).await?;
-        let (head, body) = response.into_parts();
-        let body = Limited::new(body, self.response_bytes_max).collect().await;
-        let body = body.map_err(|_| HttpError::ResponseBody(self.response_bytes_max))?;
-        Ok(Response::from_parts(head, body.to_bytes()))
-    }
-
-    /// Sends a request and returns the response without its body. It uses the `idle` connection if that still works, and leaves
-    /// one there if the service keeps it open. A request that fails on an idle connection is sent again.
+    /// Sends a request and returns the response without its body. The connection is used again if the service keeps it open.
     ///
     /// # Errors
     /// If the service is unreachable or does not speak HTTP.
@@ -75,72 +68,47 @@ impl HttpClient {
         &'a self,
         endpoint: &'a Endpoint,
         request: Request<Bytes>,
-        idle: &'a mut Option<HttpConnection>,
     ) -> BoxFuture<'a, Result<Response<()>, HttpError>> {
         Box::pin(async move {
-            let request = addressed(request, endpoint)?.map(Full::new);
-            let mut answered = None;
-            if let Some(mut connection) = idle.take()
-                && connection.sender.ready().await.is_ok()
-            {
-                let response = connection.sender.send_request(request.clone()).await;
-                answered = response.ok().map(|response| (connection, response));
-            }
-            let (connection, response) = match answered {
-                Some(answered) => answered,
-                None => {
-                    let mut connection = self.connect(endpoint).await?;
-                    let response = connection.sender.send_request(request).await?;
-                    (connection, response)
-                }
-            };
-            let (head, body) = response.into_parts();
-            let rest =
-                tokio::time::timeout(BODY_WAIT_MAX, Limited::new(body, self.response_bytes_max).collect());
-            *idle = matches!(rest.await, Ok(Ok(_))).then_some(connection);
+            let (head, body) = self.execute(endpoint, request).await?.into_parts();
+            // A body that is too long or too slow only costs the connection.
+            let _ =
+                tokio::time::timeout(BODY_WAIT_MAX, Limited::new(body, self.response_bytes_max).collect())
+                    .await;
             Ok(Response::from_parts(head, ()))
         })
     }
 
-    async fn connect(&self, endpoint: &Endpoint) -> Result<HttpConnection, HttpError> {
-        let host = endpoint.host();
-        let connected = bulkhead::connect(host, endpoint.port()).await;
-        let connected = connected.and_then(|stream| stream.set_nodelay(true).map(|()| stream));
-        let stream = connected.map_err(|source| HttpError::Connect { host: host.to_owned(), source })?;
-        if !endpoint.is_secure() {
-            return HttpConnection::on(stream).await;
-        }
-        let secured = self.tls.connect(stream, host, self.handshake_max).await;
-        HttpConnection::on(secured.map_err(|error| HttpError::Tls(Box::new(error)))?).await
+    async fn execute(
+        &self,
+        endpoint: &Endpoint,
+        mut request: Request<Bytes>,
+    ) -> Result<Response<reqwest::Body>, HttpError> {
+        let failed = |error: reqwest::Error| {
+            // The path and the query may hold a secret.
+            let source = error.without_url();
+            if source.is_connect() {
+                HttpError::Connect { host: endpoint.host().to_owned(), source }
+            } else {
+                HttpError::Http(source)
+            }
+        };
+        *request.uri_mut() = endpoint.uri().clone();
+        let request = reqwest::Request::try_from(request).map_err(failed)?;
+        Ok(self.client.execute(request).await.map_err(failed)?.into())
     }
 }
 
-/// A connection to a service. Dropping it closes it, whatever the peer does.
-pub struct HttpConnection {
-    sender: http1::SendRequest<Full<Bytes>>,
-    _driver: JoinSet<hyper::Result<()>>,
-}
+/// Keeps lookups out of the runtime's blocking pool.
+struct Resolver;
 
-impl HttpConnection {
-    async fn on<IO: AsyncRead + AsyncWrite + Unpin + Send + 'static>(stream: IO) -> Result<Self, HttpError> {
-        let mut builder = http1::Builder::new();
-        builder.max_buf_size(HEADER_BYTES_MAX);
-        let (sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
-        let mut driver = JoinSet::new();
-        driver.spawn(connection);
-        Ok(Self { sender, _driver: driver })
+impl Resolve for Resolver {
+    fn resolve(&self, name: Name) -> Resolving {
+        Box::pin(async move {
+            let addresses: Addrs = Box::new(bulkhead::resolve(name.as_str(), 0).await?.into_iter());
+            Ok(addresses)
+        })
     }
-}
-
-/// Sets the request's path and headers for an endpoint.
-fn addressed(mut request: Request<Bytes>, endpoint: &Endpoint) -> Result<Request<Bytes>, HttpError> {
-    *request.uri_mut() = Uri::try_from(endpoint.path()).map_err(http::Error::from)?;
-    let host = HeaderValue::try_from(endpoint.authority()).map_err(http::Error::from)?;
-    let agent = concat!("Facteur/", env!("CARGO_PKG_VERSION"));
-    let headers = request.headers_mut();
-    headers.insert(HOST, host);
-    headers.insert(USER_AGENT, HeaderValue::from_static(agent));
-    Ok(request)
 }
 
 #[cfg(test)]
@@ -157,27 +125,28 @@ mod tests {
         let validity = tls::pki::Validity { issued: now, lasts: Duration::from_secs(86_400) };
         let authority = tls::pki::CertificateAuthority::create("test", validity).unwrap();
         let trusted = authority.certificate_pem().as_bytes();
-        HttpClient {
-            tls: MailClient::trusting(trusted, OfferedVersions::All, Clock::fixed(now)).unwrap(),
-            response_bytes_max: 16,
-            handshake_max: Duration::from_secs(1),
-        }
+        let tls = MailClient::trusting(trusted, OfferedVersions::All, Clock::fixed(now)).unwrap();
+        HttpClient::new(&tls, 16, Duration::from_secs(60))
     }
 
     /// Sends a request to a mock that responds with `answer`. Returns the raw request and the result.
     async fn ask(request: Request<Bytes>, answer: &str) -> (String, Result<Response<Bytes>, HttpError>) {
-        let endpoint = "https://id.example.org:8443/keys?v=1".parse().unwrap();
-        let (near, mut far) = tokio::io::duplex(64 * 1024);
+        // tidy: allow(test-code): reqwest connects by itself, so the mock needs a port
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let endpoint: Endpoint = format!("http://localhost:{port}/keys?v=1").parse().unwrap();
+        let end = [b"\r\n\r\n".as_slice(), &request.body()[..]].concat();
         let serve = async {
-            let mut received = vec![0; 64 * 1024];
-            let length = far.read(&mut received).await.unwrap();
-            far.write_all(answer.as_bytes()).await.unwrap();
-            String::from_utf8_lossy(&received[..length]).into_owned()
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut received = Vec::new();
+            while !received.ends_with(&end) {
+                received.push(stream.read_u8().await.unwrap());
+            }
+            stream.write_all(answer.as_bytes()).await.unwrap();
+            String::from_utf8_lossy(&received).into_owned()
         };
         let client = client();
-        let exchange =
-            client.exchange(HttpConnection::on(near).await.unwrap(), addressed(request, &endpoint).unwrap());
-        tokio::join!(serve, exchange)
+        tokio::join!(serve, client.send(&endpoint, request))
     }
 
     #[tokio::test]
@@ -185,7 +154,7 @@ mod tests {
         let (received, answer) =
             ask(Request::default(), "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n{}").await;
         assert!(received.starts_with("GET /keys?v=1 HTTP/1.1\r\n"), "{received}");
-        assert!(received.contains("host: id.example.org:8443\r\n"), "{received}");
+        assert!(received.contains("host: localhost:"), "{received}");
         assert_eq!(answer.unwrap().body(), "{}");
         let request = Request::post("/").body(Bytes::from_static(b"x")).unwrap();
         let (received, _) = ask(request, "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").await;
@@ -195,7 +164,7 @@ mod tests {
 
     #[tokio::test]
     async fn redirect_is_not_followed_and_size_is_limited() {
-        let redirect = "HTTP/1.1 302 Found\r\nlocation: https://evil.example/\r\ncontent-length: 0\r\n\r\n";
+        let redirect = "HTTP/1.1 302 Found\r\nlocation: /elsewhere\r\ncontent-length: 0\r\n\r\n";
         let (_, answer) = ask(Request::default(), redirect).await;
         assert_eq!(answer.unwrap().status(), 302);
         let long = format!("HTTP/1.1 200 OK\r\ncontent-length: 17\r\n\r\n{}", "x".repeat(17));
@@ -203,5 +172,6 @@ mod tests {
         assert!(matches!(answer, Err(HttpError::ResponseBody(16))));
         let (_, answer) = ask(Request::default(), "no HTTP\r\n\r\n").await;
         assert!(matches!(answer, Err(HttpError::Http(_))));
+        assert!(!format!("{answer:?}").contains("keys"), "the URL may hold a secret: {answer:?}");
     }
 }

@@ -59,17 +59,6 @@ impl Endpoint {
     pub fn is_secure(&self) -> bool {
         self.is_secure
     }
-
-    /// Returns host and port for the `Host` header (RFC 9110 §7.2).
-    pub(crate) fn authority(&self) -> &str {
-        self.uri.authority().map_or("", |authority| authority.as_str())
-    }
-
-    /// Returns the path and the query.
-    pub(crate) fn path(&self) -> String {
-        let query = self.uri.query().map(|query| format!("?{query}"));
-        self.uri.path().to_owned() + &query.unwrap_or_default()
-    }
 }
 
 impl FromStr for Endpoint {
@@ -119,7 +108,8 @@ mod tests {
     fn endpoint_requires_tls_or_loopback() {
         let check = |text: &str, host: &str, port: u16, path: &str| {
             let endpoint: Endpoint = text.parse().unwrap();
-            assert_eq!((endpoint.host(), endpoint.port(), endpoint.path().as_str()), (host, port, path));
+            assert_eq!((endpoint.host(), endpoint.port()), (host, port));
+            assert!(endpoint.uri().to_string().ends_with(path), "{text}");
         };
         check(
             "https://id.example.org/realms/mail/certs?x=1",

@@ -1,7 +1,5 @@
 //! HTTP client errors.
 
-use std::io;
-
 /// The class of an error, which determines whether a retry can help.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ErrorKind {
@@ -19,20 +17,17 @@ pub enum HttpError {
         "invalid URL {0:?}: it must begin with https://, or with http:// {1}, and have a valid port and no user name"
     )]
     Endpoint(String, &'static str),
-    /// The TCP connection failed.
+    /// The lookup, the TCP connection or the TLS handshake failed.
     #[error("failed to connect to {host}")]
     Connect {
         /// The host.
         host: String,
         /// The cause.
-        source: io::Error,
+        source: reqwest::Error,
     },
-    /// The TLS handshake failed.
-    #[error("failed to establish TLS")]
-    Tls(#[source] Box<tls::TlsError>),
     /// The connection was lost, or the response is not HTTP.
     #[error("HTTP request failed")]
-    Http(#[from] hyper::Error),
+    Http(#[source] reqwest::Error),
     /// The request cannot be encoded.
     #[error("malformed request")]
     Request(#[from] http::Error),
@@ -46,9 +41,7 @@ impl HttpError {
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Endpoint(..) | Self::Request(_) => ErrorKind::Internal,
-            Self::Connect { .. } | Self::Tls(_) | Self::Http(_) | Self::ResponseBody(_) => {
-                ErrorKind::Transient
-            }
+            Self::Connect { .. } | Self::Http(_) | Self::ResponseBody(_) => ErrorKind::Transient,
         }
     }
 

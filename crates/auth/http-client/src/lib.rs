@@ -1,4 +1,4 @@
-//! A minimal HTTP client for external services: one request, one response of bounded size, no redirects.
+//! reqwest, set up for external services: one request, one response of bounded size, no proxy and no redirects.
 //!
 //! [`HttpClient`] sends a request to an [`Endpoint`]. Endpoints come only from the settings, never from client input or
 //! a response, which prevents server-side request forgery.
@@ -12,6 +12,6 @@ mod client;
 mod endpoint;
 mod error;
 
-pub use client::{HttpClient, HttpConnection};
+pub use client::HttpClient;
 pub use endpoint::{Endpoint, without_secrets};
 pub use error::{ErrorKind, HttpError};

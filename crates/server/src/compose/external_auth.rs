@@ -21,12 +21,8 @@ pub fn issuer(settings: &Settings) -> Result<Option<Arc<Issuers>>, Failure> {
     };
     let oauth = &settings.oauth;
     let context = crate::options::file_context("oauth.ca_file", &oauth.ca_file);
-    let client = HttpClient {
-        tls: MailClient::pinning_file(&oauth.ca_file, Clock::system()).or_exit(Exit::Config, context)?,
-        response_bytes_max: oauth.response_bytes_max.as_usize(),
-        handshake_max: oauth.timeout,
-    };
-    let client = Arc::new(client);
+    let tls = MailClient::pinning_file(&oauth.ca_file, Clock::system()).or_exit(Exit::Config, context)?;
+    let client = Arc::new(HttpClient::new(&tls, oauth.response_bytes_max.as_usize(), oauth.timeout));
     let connect = |options| Issuer::new(options, Arc::clone(&client) as _, Clock::system());
     let domains = oauth.issuer_domains.iter();
     Ok(Some(Arc::new(Issuers {

@@ -23,7 +23,7 @@ use crate::options;
 const SECRETS_AGE_MAX: Duration = Duration::from_secs(5);
 /// Size of a response body up to which its connection is used again.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024;
-const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The age of the backlog from which the doctor reports it, and for how long it reports dropped events.
 const LATE_FROM: Duration = Duration::from_mins(1);
 const DROPS_REPORTED: Duration = Duration::from_hours(1);
@@ -46,7 +46,7 @@ pub fn receiver(settings: &Settings) -> Result<Option<ConfiguredReceiver>, Failu
         .or_exit(Exit::Config, context)?;
     let secrets = secrets(&secret_file, std::fs::read(&secret_file))
         .map_err(|line| Failure::new(Exit::Config, line))?;
-    let client = HttpClient { tls, response_bytes_max: RESPONSE_BYTES_MAX, handshake_max: HANDSHAKE_MAX };
+    let client = HttpClient::new(&tls, RESPONSE_BYTES_MAX, CONNECT_TIMEOUT);
     Ok(Some(ConfiguredReceiver {
         http: HttpReceiver::new(client, endpoint, secrets),
         secret_file,

@@ -56,7 +56,7 @@ impl Rspamd {
         timeout: Duration,
     ) -> Self {
         Self {
-            client: HttpClient { tls, response_bytes_max: RESPONSE_BYTES_MAX, handshake_max: timeout },
+            client: HttpClient::new(&tls, RESPONSE_BYTES_MAX, timeout),
             endpoints,
             password,
             timeout,

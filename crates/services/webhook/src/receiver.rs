@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use http::{Request, StatusCode};
-use http_client::{Endpoint, HttpClient, HttpConnection, HttpError};
+use http_client::{Endpoint, HttpClient, HttpError};
 use mailstore::time::Timestamp;
 use parking_lot::Mutex;
 
@@ -68,15 +68,13 @@ pub struct HttpReceiver {
     client: HttpClient,
     endpoint: Endpoint,
     secrets: Mutex<Secrets>,
-    /// At most as many as there have been concurrent requests.
-    idle: Mutex<Vec<HttpConnection>>,
 }
 
 impl HttpReceiver {
     /// Creates a receiver. It connects when it is first used.
     #[must_use]
     pub fn new(client: HttpClient, endpoint: Endpoint, secrets: Secrets) -> Self {
-        Self { client, endpoint, secrets: Mutex::new(secrets), idle: Mutex::default() }
+        Self { client, endpoint, secrets: Mutex::new(secrets) }
     }
 
     /// Signs all later attempts with these secrets.
@@ -98,10 +96,7 @@ impl Receiver for HttpReceiver {
             .header("webhook-signature", signature)
             .body(Bytes::from(body))
             .map_err(HttpError::from)?;
-        let mut connection = self.idle.lock().pop();
-        let response =
-            tokio::time::timeout(TIMEOUT, self.client.notify(&self.endpoint, request, &mut connection)).await;
-        self.idle.lock().extend(connection);
+        let response = tokio::time::timeout(TIMEOUT, self.client.notify(&self.endpoint, request)).await;
         let response = response.map_err(|_| WebhookError::Timeout)??;
         let asked =
             response.headers().get(RETRY_AFTER).and_then(|value| pause_until(value.to_str().ok()?, now));

@@ -107,11 +107,7 @@ impl Transport {
         let credentials = self.0.credentials.load_full();
         let timeout = self.0.collector.timeout;
         request.headers_mut().extend(credentials.headers.clone());
-        let client = HttpClient {
-            tls: credentials.tls.clone(),
-            response_bytes_max: RESPONSE_BYTES_MAX,
-            handshake_max: timeout,
-        };
+        let client = HttpClient::new(&credentials.tls, RESPONSE_BYTES_MAX, timeout);
         match tokio::time::timeout(timeout, client.send(&self.0.endpoint, request)).await {
             Ok(response) => response.map_err(|error| log_lines::with_causes(&error)),
             Err(_) => Err(format!("no response within {timeout:?}")),
