@@ -5,10 +5,8 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 
 use clap::Args;
 use mailstore::ports::SecretChange;
-use rustix::process::{Signal, getpgrp, kill_current_process_group};
-use rustix::termios::{
-    LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcgetpgrp, tcsetattr,
-};
+use rustix::process::getpgrp;
+use rustix::termios::tcgetpgrp;
 use zeroize::Zeroizing;
 
 use crate::console::{Console, PasswordPrompt};
@@ -76,13 +74,8 @@ pub struct TerminalPrompt;
 
 impl PasswordPrompt for TerminalPrompt {
     fn ask(&mut self, message: &str) -> io::Result<String> {
-        let mut terminal = terminal()?;
-        let silent = EchoGuard::begin(terminal.try_clone()?)?;
-        terminal.write_all(message.as_bytes())?;
-        let line = read_line(&mut BufReader::new(silent));
-        // The typed newline was not echoed either.
-        terminal.write_all(b"\n")?;
-        line
+        terminal()?;
+        rpassword::prompt_password(message)
     }
 
     fn ask_with_echo(&mut self, message: &str) -> io::Result<String> {
@@ -103,60 +96,5 @@ fn terminal() -> io::Result<File> {
             Err(io::Error::other("this process is in the background"))
         }
         _ => Ok(terminal),
-    }
-}
-
-/// The keys that end a process, each with its signal and a free end-of-line character.
-const SIGNAL_KEYS: [(SpecialCodeIndex, Signal, SpecialCodeIndex); 2] = [
-    (SpecialCodeIndex::VINTR, Signal::INT, SpecialCodeIndex::VEOL),
-    (SpecialCodeIndex::VQUIT, Signal::QUIT, SpecialCodeIndex::VEOL2),
-];
-/// `_POSIX_VDISABLE`.
-const NO_KEY: u8 = 0;
-
-/// Disables terminal echo until dropped. A signal would skip the drop, so the keys that send one only end the line, and
-/// reading sends the signal after it has restored the terminal.
-struct EchoGuard {
-    terminal: File,
-    before: Termios,
-}
-
-impl EchoGuard {
-    fn begin(terminal: File) -> io::Result<Self> {
-        let before = tcgetattr(&terminal)?;
-        let mut modes = before.clone();
-        modes.local_modes.remove(LocalModes::ECHO);
-        for (key, _, line_end) in SIGNAL_KEYS {
-            modes.special_codes[line_end] = before.special_codes[key];
-            modes.special_codes[key] = NO_KEY;
-        }
-        tcsetattr(&terminal, OptionalActions::Flush, &modes)?;
-        Ok(Self { terminal, before })
-    }
-
-    fn restore(&self) {
-        // This only fails if the terminal is gone.
-        let _ = tcsetattr(&self.terminal, OptionalActions::Flush, &self.before);
-    }
-}
-
-impl Read for EchoGuard {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.terminal.read(buffer)?;
-        let last = buffer.iter().take(count).next_back().filter(|last| **last != NO_KEY);
-        for (key, signal, _) in SIGNAL_KEYS {
-            if last == Some(&self.before.special_codes[key]) {
-                self.restore();
-                kill_current_process_group(signal)?;
-                return Err(io::Error::other("interrupted"));
-            }
-        }
-        Ok(count)
-    }
-}
-
-impl Drop for EchoGuard {
-    fn drop(&mut self) {
-        self.restore();
     }
 }

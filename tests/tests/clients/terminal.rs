@@ -5,7 +5,7 @@ use cluster_tests::{Imap, Program, Server, binary};
 /// Runs a command on a pseudo-terminal and answers its prompts. Prints its exit code, or its negated signal, whether the
 /// terminal still echoes, and whether the password was shown.
 const DRIVER: &str = r#"
-import os, pty, sys, termios
+import os, pty, sys, termios, time
 pid, terminal = pty.fork()
 if pid == 0:
     os.execv(sys.argv[2], sys.argv[2:])
@@ -13,6 +13,8 @@ shown = b""
 for count, keys in enumerate(sys.argv[1].split("|"), 1):
     while shown.count(b"New password") < count:
         shown += os.read(terminal, 1024)
+    while termios.tcgetattr(terminal)[3] & termios.ECHO:
+        time.sleep(0.01)
     os.write(terminal, keys.encode())
 code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
 print(code, bool(termios.tcgetattr(terminal)[3] & termios.ECHO), b"horse" in shown)

@@ -1,15 +1,17 @@
 //! Parses PROXY protocol headers, versions 1 and 2, with which a load balancer conveys the client's address
 //! (<https://www.haproxy.org/download/3.2/doc/proxy-protocol.txt>).
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::str::FromStr;
+use std::net::{IpAddr, SocketAddr};
+
+use ppp::v2::{Command, ParseError, Protocol};
+use ppp::{v1, v2};
 
 /// The version 1 prefix.
 const V1_PREFIX: &[u8] = b"PROXY ";
 /// Maximum length of a version 1 header, including its CRLF (§2.1).
 const LINE_BYTES_MAX: usize = 107;
 /// The version 2 signature (§2.2).
-const SIGNATURE: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
+const SIGNATURE: &[u8] = v2::PROTOCOL_PREFIX;
 /// Signature, version and command, family and transport, length.
 const FIXED_BYTES: usize = 16;
 /// Maximum header length. It leaves room for TLVs with a client certificate, but no more.
@@ -68,64 +70,44 @@ fn line(bytes: &[u8]) -> Result<Option<(Source, usize)>, HeaderError> {
     let Some(end) = within.windows(2).position(|pair| pair == b"\r\n") else {
         return if bytes.len() >= LINE_BYTES_MAX { Err(HeaderError::TooLong) } else { Ok(None) };
     };
-    let line = within.get(V1_PREFIX.len()..end).ok_or(HeaderError::Malformed)?;
-    let line = std::str::from_utf8(line).map_err(|_| HeaderError::Malformed)?;
-    let fields: Vec<&str> = line.split(' ').collect();
-    let source = match fields.as_slice() {
-        ["UNKNOWN", ..] => Some(Source::Balancer),
-        ["TCP4", ends @ ..] => source::<Ipv4Addr>(ends),
-        ["TCP6", ends @ ..] => source::<Ipv6Addr>(ends),
-        _ => None,
+    // `ppp` reports some incomplete lines as invalid, so it gets only whole ones.
+    let line = within.get(..end + 2).unwrap_or(within);
+    let source = match v1::Header::try_from(line).map_err(|_| HeaderError::Malformed)?.addresses {
+        v1::Addresses::Unknown => Source::Balancer,
+        v1::Addresses::Tcp4(ends) => client_at(ends.source_address.into(), ends.source_port),
+        v1::Addresses::Tcp6(ends) => client_at(ends.source_address.into(), ends.source_port),
     };
-    let source = source.ok_or(HeaderError::Malformed)?;
-    Ok(Some((source, end + 2)))
-}
-
-/// Parses both addresses and both ports; an error in any of them invalidates the header.
-fn source<A: FromStr + Into<IpAddr>>(ends: &[&str]) -> Option<Source> {
-    let [source, destination, source_port, destination_port] = ends else {
-        return None;
-    };
-    destination.parse::<A>().ok()?;
-    let port = source_port.parse().ok()?;
-    destination_port.parse::<u16>().ok()?;
-    let source = source.parse::<A>().ok()?.into();
-    Some(Source::Client(SocketAddr::new(source.to_canonical(), port)))
+    Ok(Some((source, line.len())))
 }
 
 /// Version 2: fixed fields, addresses, and TLVs, which are skipped.
 fn binary(bytes: &[u8]) -> Result<Option<(Source, usize)>, HeaderError> {
-    let Some(fixed) = bytes.first_chunk::<FIXED_BYTES>() else {
-        return Ok(None);
+    let header = match v2::Header::try_from(bytes.get(..HEADER_BYTES_MAX).unwrap_or(bytes)) {
+        Ok(header) => header,
+        Err(ParseError::Partial(_, length)) if FIXED_BYTES + length > HEADER_BYTES_MAX => {
+            return Err(HeaderError::TooLong);
+        }
+        Err(ParseError::Incomplete(_) | ParseError::Partial(..)) => return Ok(None),
+        Err(_) => return Err(HeaderError::Malformed),
     };
-    let [.., command, family, high, low] = *fixed;
-    let length = FIXED_BYTES + usize::from(u16::from_be_bytes([high, low]));
-    if length > HEADER_BYTES_MAX {
-        return Err(HeaderError::TooLong);
-    }
-    let Some(rest) = bytes.get(FIXED_BYTES..length) else {
-        return Ok(None);
+    let source = match (header.command, header.protocol, header.addresses) {
+        // A health check; an unknown family; a process on the balancer's machine.
+        (Command::Local, ..)
+        | (Command::Proxy, Protocol::Unspecified, v2::Addresses::Unspecified)
+        | (Command::Proxy, Protocol::Stream, v2::Addresses::Unix(_)) => Source::Balancer,
+        (Command::Proxy, Protocol::Stream, v2::Addresses::IPv4(ends)) => {
+            client_at(ends.source_address.into(), ends.source_port)
+        }
+        (Command::Proxy, Protocol::Stream, v2::Addresses::IPv6(ends)) => {
+            client_at(ends.source_address.into(), ends.source_port)
+        }
+        (Command::Proxy, ..) => return Err(HeaderError::Malformed),
     };
-    let source = match (command, family) {
-        // LOCAL; an unknown family; a process on the balancer's machine.
-        (0x20, _) | (0x21, 0x00 | 0x31) => Some(Source::Balancer),
-        (0x21, 0x11) => binary_source::<4>(rest),
-        (0x21, 0x21) => binary_source::<16>(rest),
-        _ => None,
-    };
-    let source = source.ok_or(HeaderError::Malformed)?;
-    Ok(Some((source, length)))
+    Ok(Some((source, header.header.len())))
 }
 
-/// Reads the source and destination addresses, which have this many bytes each, and then both ports.
-fn binary_source<const BYTES: usize>(ends: &[u8]) -> Option<Source>
-where
-    IpAddr: From<[u8; BYTES]>,
-{
-    let address = IpAddr::from(*ends.first_chunk::<BYTES>()?);
-    let [high, low, _, _] = *ends.get(2 * BYTES..)?.first_chunk()?;
-    let port = u16::from_be_bytes([high, low]);
-    Some(Source::Client(SocketAddr::new(address.to_canonical(), port)))
+fn client_at(address: IpAddr, port: u16) -> Source {
+    Source::Client(SocketAddr::new(address.to_canonical(), port))
 }
 
 #[cfg(test)]

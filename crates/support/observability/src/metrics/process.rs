@@ -1,24 +1,21 @@
 //! Process metrics, read from `/proc` at scrape time.
 
 use opentelemetry::metrics::Meter;
-
-/// The kernel's `USER_HZ`, which is the same on every supported platform.
-const TICKS_PER_SECOND: u64 = 100;
-
-/// Fields of `/proc/PID/stat`, all in ticks; see proc(5).
-const USER_TIME: usize = 14;
-const KERNEL_TIME: usize = 15;
-const START_TIME: usize = 22;
+use procfs::process::{Process, Status};
 
 /// Registers the observers; they live as long as the meter's provider.
 pub fn observe(meter: &Meter) {
     meter
         .u64_observable_gauge("facteur_process_resident")
-        .with_callback(|observer| observer.observe(status_bytes("VmRSS:").unwrap_or_default(), &[]))
+        .with_callback(|observer| {
+            observer.observe(status_bytes(|status| status.vmrss).unwrap_or_default(), &[])
+        })
         .build();
     meter
         .u64_observable_gauge("facteur_process_anonymous")
-        .with_callback(|observer| observer.observe(status_bytes("RssAnon:").unwrap_or_default(), &[]))
+        .with_callback(|observer| {
+            observer.observe(status_bytes(|status| status.rssanon).unwrap_or_default(), &[])
+        })
         .build();
     meter
         .u64_observable_gauge("facteur_process_open_files")
@@ -37,38 +34,24 @@ pub fn observe(meter: &Meter) {
     }
 }
 
-/// Reads a line such as `VmRSS:     1234 kB`.
-fn status_bytes(field: &str) -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix(field))?;
-    let kibibytes: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
-    kibibytes.checked_mul(1024)
+/// Returns a field of `/proc/self/status` that counts KiB.
+fn status_bytes(field: fn(Status) -> Option<u64>) -> Option<u64> {
+    field(Process::myself().ok()?.status().ok()?)?.checked_mul(1024)
 }
 
 fn open_files() -> Option<u64> {
-    let count = std::fs::read_dir("/proc/self/fd").ok()?.count();
-    u64::try_from(count).ok()
+    u64::try_from(Process::myself().ok()?.fd_count().ok()?).ok()
 }
 
 /// Returns the Unix time at which the process started.
 fn start_seconds() -> Option<u64> {
-    let kernel = std::fs::read_to_string("/proc/stat").ok()?;
-    let process = std::fs::read_to_string("/proc/self/stat").ok()?;
-    let booted = kernel.lines().find_map(|line| line.strip_prefix("btime "))?;
-    let booted: u64 = booted.trim().parse().ok()?;
-    Some(booted + stat_field(&process, START_TIME)? / TICKS_PER_SECOND)
+    let stat = Process::myself().ok()?.stat().ok()?;
+    Some(procfs::boot_time_secs().ok()? + stat.starttime / procfs::ticks_per_second())
 }
 
 fn cpu_seconds() -> Option<f64> {
-    let process = std::fs::read_to_string("/proc/self/stat").ok()?;
-    let ticks = stat_field(&process, USER_TIME)? + stat_field(&process, KERNEL_TIME)?;
-    Some(ticks as f64 / TICKS_PER_SECOND as f64)
-}
-
-/// Parses a numeric field of `/proc/PID/stat`. Field 2 is a name in parentheses, which may contain anything.
-fn stat_field(stat: &str, number: usize) -> Option<u64> {
-    let (_, fields) = stat.rsplit_once(") ")?;
-    fields.split(' ').nth(number - 3)?.parse().ok()
+    let stat = Process::myself().ok()?.stat().ok()?;
+    Some((stat.utime + stat.stime) as f64 / procfs::ticks_per_second() as f64)
 }
 
 #[cfg(test)]
@@ -76,12 +59,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn start_time_is_parsed_despite_an_odd_process_name() {
-        let fields: Vec<String> = (4..=52).map(|field: u32| field.to_string()).collect();
-        let stat = format!("812 (a b) c) S {}\n", fields.join(" "));
-        assert_eq!(stat_field(&stat, START_TIME), Some(22));
-        assert_eq!(stat_field(&stat, USER_TIME), Some(14));
-        assert_eq!(stat_field("812 (a) S 1", START_TIME), None);
+    fn every_figure_is_available() {
+        assert!(status_bytes(|status| status.vmrss).is_some_and(|bytes| bytes > 1 << 20));
+        assert!(status_bytes(|status| status.rssanon).is_some_and(|bytes| bytes > 0));
+        assert!(open_files().is_some_and(|count| count >= 3));
+        assert!(cpu_seconds().is_some());
         assert!(start_seconds().is_some_and(|start| start > 1_600_000_000));
     }
 }
