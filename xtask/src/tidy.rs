@@ -8,14 +8,12 @@ mod lexer;
 mod lints;
 mod metrics;
 mod names;
-mod owners;
 mod purity;
 mod request_paths;
 mod rfc;
 mod sizes;
 pub mod source;
 mod statements;
-mod tasks;
 mod test_code;
 mod waiver;
 mod words;
@@ -56,13 +54,11 @@ type Rule = fn(&Repo) -> Vec<Finding>;
 
 const RULES: &[(&str, Rule)] = &[
     ("layers", layers::check),
-    ("owners", owners::check),
     ("purity", purity::check),
     ("sizes", sizes::check),
     ("names", names::check),
     ("statements", statements::check),
     ("errors", errors::check),
-    ("tasks", tasks::check),
     ("test-code", test_code::check),
     ("documentation", documentation::check),
     ("lints", lints::check),
