@@ -183,4 +183,5 @@ fn standalone_server_grows_into_a_cluster_that_keeps_its_mail_and_rotates_its_ca
     assert_eq!(Imap::login(&front.access).count("INBOX"), 2);
     take("prepare");
     second.expect("pki replace authority activate", "", 75, "node-1");
+    second.expect("pki replace authority activate --directory data/tls", "", 75, "node-1");
 }

@@ -28,9 +28,7 @@ pub fn run(arguments: &SettingsArguments, command: PkiCommand) -> Result<(), Fai
         }
         PkiCommand::Renew { directory } => renew::run(&ca_directory(arguments, directory)?),
         PkiCommand::Replace { subject, step, directory } => {
-            if directory.is_none()
-                && let Some(instructions) = rotate_cluster::run(arguments, subject, step)?
-            {
+            if let Some(instructions) = rotate_cluster::run(arguments, directory.as_deref(), subject, step)? {
                 return output::print(&instructions);
             }
             let instructions = replace::run(&ca_directory(arguments, directory)?, subject, step)?;

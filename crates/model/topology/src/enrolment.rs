@@ -153,6 +153,8 @@ impl Topology {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
     use crate::testing::{announcement, bootstrapped};
     use crate::{Command, apply, codec};
@@ -227,5 +229,79 @@ mod tests {
         apply(&mut topology, Command::Announce(announcement(2, ""))).expect("joined");
         assert_eq!(take(&mut topology, redeem("a", "first", 0)), Err(Rejection::NoSuchInvitation));
         assert_eq!(topology.expect("founded").unused_node_number(), 4);
+    }
+
+    /// What the operator was last told, for comparison with what the topology admits.
+    #[derive(Default)]
+    struct Promises {
+        /// The ID and the end of each name's newest invitation.
+        newest: BTreeMap<&'static str, (String, u64)>,
+        /// The first machine that has used each invitation.
+        machines: BTreeMap<String, String>,
+        /// The address of the machine that has got each storage node's name.
+        addresses: BTreeMap<&'static str, String>,
+        refused: BTreeSet<&'static str>,
+        started: BTreeSet<&'static str>,
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(64))]
+
+        #[test]
+        fn invitations_keep_their_promises_in_any_order(
+            steps in prop::collection::vec((0..9_u8, 0..3_u8, 0..2_u8, 0..HOUR / 3), 1..40),
+        ) {
+            let mut topology = bootstrapped(1);
+            let mut promises = Promises::default();
+            let mut now = 0;
+            for (index, (action, who, variant, pause)) in steps.into_iter().enumerate() {
+                now += pause;
+                let name = ["node-2", "node-3", "mail-1"][usize::from(who)];
+                let address = (name != "mail-1").then(|| format!("host-{variant}:7700"));
+                let is_free = !promises.refused.contains(name) && !promises.started.contains(name);
+                match action {
+                    0..=2 => {
+                        let id = index.to_string();
+                        if take(&mut topology, invite(&id, name, address.as_deref(), now)).is_ok() {
+                            prop_assert!(is_free);
+                            let holder = promises.addresses.get(name);
+                            prop_assert!(holder.is_none() || holder == address.as_ref(), "two machines have one name");
+                            // The machine is to join afresh.
+                            promises.addresses.remove(name);
+                            promises.newest.insert(name, (id, now + HOUR));
+                        }
+                    }
+                    3..=5 => {
+                        let Some((id, expires)) = promises.newest.get(name) else { continue };
+                        let machine = variant.to_string();
+                        let is_first = promises.machines.get(id).is_none_or(|first| *first == machine);
+                        let is_admitted = take(&mut topology, redeem(id, &machine, now)).is_ok();
+                        prop_assert_eq!(is_admitted, is_free && is_first && now < *expires);
+                        if is_admitted {
+                            promises.machines.insert(id.clone(), machine);
+                            let enrolment = &topology.as_ref().expect("founded").enrolment;
+                            if let Some(address) = &enrolment.invitations[name].address {
+                                promises.addresses.insert(name, address.clone());
+                            }
+                        }
+                    }
+                    6 => {
+                        take(&mut topology, EnrolmentStep::Refuse(name.into())).expect("refused");
+                        promises.refused.insert(name);
+                        promises.newest.remove(name);
+                        promises.addresses.remove(name);
+                    }
+                    7 => {
+                        take(&mut topology, EnrolmentStep::Allow(name.into())).expect("allowed");
+                        promises.refused.remove(name);
+                    }
+                    _ if is_free && promises.addresses.contains_key(name) => {
+                        apply(&mut topology, Command::Announce(announcement(who + 2, ""))).expect("joined");
+                        promises.started.insert(name);
+                    }
+                    _ => {}
+                }
+            }
+        }
     }
 }

@@ -26,6 +26,8 @@ pub struct NodeLiveness {
     pub failing_backups: BTreeSet<NodeId>,
     /// The new groups of the splits that have moved no slot for a long time.
     pub stalled_splits: BTreeSet<GroupId>,
+    /// The nodes that differ in settings that must match, if they have been compared.
+    pub misconfigured: BTreeSet<NodeId>,
 }
 
 impl NodeLiveness {

@@ -219,7 +219,7 @@ impl<'a> Planner<'a> {
 
     /// Returns the node for a new replica of a group, which replaces `leaving`: one in the zone with the fewest other
     /// replicas of the group, and there the one with the lowest load. Only nodes of the primary site with enough
-    /// space count. One that has a standby of the group comes first.
+    /// space count. One that has a standby of the group comes first, and within the best zones one whose settings differ last.
     ///
     /// Returns `None` while all nodes of the best zones are unreachable but not yet considered gone, because a restart
     /// must not cost a group one of its zones permanently.
@@ -229,8 +229,15 @@ impl<'a> Planner<'a> {
         let is_empty = |node: NodeId| group.standby_on(node).is_none();
         let has_room = |node: NodeId| !is_empty(node) || self.space.fits(id, node);
         let mut open: Vec<_> = active.filter(|node| group.on(*node).is_none() && has_room(*node)).collect();
-        let rank =
-            |node: &NodeId| (is_empty(*node), self.shared(*node, group, leaving), self.is_unreachable(*node));
+        let rank = |node: &NodeId| {
+            let is_misconfigured = self.observed.misconfigured.contains(node);
+            (
+                is_empty(*node),
+                self.shared(*node, group, leaving),
+                self.is_unreachable(*node),
+                is_misconfigured,
+            )
+        };
         let best = open.iter().map(rank).min()?;
         open.retain(|node| rank(node) == best && !self.is_unreachable(*node));
         let Some(shares) = &self.shares else {

@@ -67,18 +67,6 @@ impl LocalCa {
         Ok(Self { directory: directory.to_owned(), issued: directory.to_owned(), authority })
     }
 
-    /// Reloads the CA, which may have been rotated, keeping the same output directory. Never generates a new CA.
-    ///
-    /// # Errors
-    /// Fails if the CA is missing or corrupt.
-    pub fn reopen(&self) -> Result<Self, TlsError> {
-        Ok(Self {
-            directory: self.directory.clone(),
-            issued: self.issued.clone(),
-            authority: CertificateAuthority::from_pem(&read_pem(&paths(&self.directory, "ca"))?)?,
-        })
-    }
-
     /// Loads the CA in `directory`. Never generates one.
     ///
     /// # Errors

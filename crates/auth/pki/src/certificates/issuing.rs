@@ -82,7 +82,7 @@ impl Certificates {
     ///
     /// # Errors
     ///
-    /// Fails if `ca.pem` cannot be read, or a certificate cannot be signed.
+    /// Fails if `ca.pem` cannot be read, a certificate cannot be signed, or another than a storage node asks for the new CA's key.
     pub fn renew_for(&self, caller: &PeerIdentity, request: &RenewRequest) -> Result<Renewal, Failure> {
         let Some(issuer) = self.authority_now() else {
             return Ok(Renewal::default());
@@ -95,9 +95,18 @@ impl Certificates {
             let has_outgoing_key = trusted
                 .verify(proof, now)
                 .is_ok_and(|proof| proof.subject == expected && proof.has_outgoing_issuer);
-            if has_outgoing_key && is_first(&issuer, &trusted) {
-                renewal.ca_key = Some(issuer.authority().to_pem().key.to_string());
+            if !has_outgoing_key || !is_first(&issuer, &trusted) {
+                return Ok(renewal);
             }
+            // Only a storage node's name is checked against the members. A removed node could call as a proxy of any name.
+            if caller.role != Role::Storage {
+                return Err(Failure::new(
+                    Exit::Config,
+                    "only storage nodes get the key of a new CA; remove ca.key from this process's `tls.ca_dir` and restart it, \
+                     or copy the new key there",
+                ));
+            }
+            renewal.ca_key = Some(issuer.authority().to_pem().key.to_string());
             return Ok(renewal);
         }
         // A certificate that does not verify is expired, or another issuer's.

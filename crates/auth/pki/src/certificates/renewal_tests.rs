@@ -207,7 +207,7 @@ async fn rotation_on_one_node_reaches_every_process() {
 }
 
 #[test]
-fn renewal_changes_no_name_or_role_and_gives_the_key_only_to_its_holders() {
+fn renewal_changes_no_name_or_role_and_gives_the_key_only_to_storage_nodes_that_had_it() {
     let cluster = Cluster::new();
     let directory = cluster.directory("node-1");
     let validity = Validity { issued: cluster.now(), lasts: DAY };
@@ -232,11 +232,16 @@ fn renewal_changes_no_name_or_role_and_gives_the_key_only_to_its_holders() {
         .map(|pem| trusted.verify(pem, cluster.now()).expect("valid"));
     assert_eq!((new.subject, new.public_key), (Subject::Process(caller.clone()), old.public_key));
 
+    request.key_proof = Some(issue(own.authority(), "invited/mail-1"));
+    let refusal = cluster.inviter().renew_for(&caller, &request).map(drop).expect_err("refused");
+    assert!(refusal.lines()[0].starts_with("only storage nodes"), "{:?}", refusal.lines());
+
+    let caller = identity("storage/node-2");
     for (proof, is_accepted) in [
-        (issue(own.authority(), "proxy/mail-1"), false),
-        (issue(own.authority(), "invited/node-2"), false),
-        (issue(&foreign, "invited/mail-1"), false),
-        (issue(own.authority(), "invited/mail-1"), true),
+        (issue(own.authority(), "storage/node-2"), false),
+        (issue(own.authority(), "invited/node-3"), false),
+        (issue(&foreign, "invited/node-2"), false),
+        (issue(own.authority(), "invited/node-2"), true),
     ] {
         request.key_proof = Some(proof);
         assert_eq!(

@@ -203,7 +203,7 @@ impl Controller {
             topology = current;
             changes = plan(&topology, observed, &self.limits());
         }
-        self.drop_moves_to_misconfigured(&mut changes, &topology, observed).await;
+        let changes = self.avoid_misconfigured(changes, &topology, observed).await;
         let shares = Shares::new(&topology, &observed.disks);
         let percent = |node: Option<NodeId>| Some(shares.as_ref()?.used(node?).as_percent());
         let is_current = |now: &Topology| {
@@ -235,26 +235,31 @@ impl Controller {
         Ok(())
     }
 
-    /// Keeps automatic balancing from giving replicas to a node with other settings, which would then answer differently for their
-    /// accounts. A repair matters more, and `layout apply` has asked the operator.
-    async fn drop_moves_to_misconfigured(
+    /// Plans again if a node has other settings, because it would answer differently for the accounts that it gets. Automatic
+    /// balancing gives it nothing. A repair uses it where no other node is as good, and `layout apply` has asked the operator.
+    async fn avoid_misconfigured(
         &self,
-        changes: &mut Vec<PlannedChange>,
+        changes: Vec<PlannedChange>,
         topology: &Topology,
         observed: &NodeLiveness,
-    ) {
-        if topology.balancing || changes.iter().all(|planned| planned.reason != ChangeReason::Balance) {
-            return;
+    ) -> Vec<PlannedChange> {
+        let is_ordered =
+            |planned: &PlannedChange| topology.balancing && planned.reason == ChangeReason::Balance;
+        if changes.iter().all(|planned| planned.add_on.is_none() || is_ordered(planned)) {
+            return changes;
         }
-        let reachable: Vec<NodeId> = topology
-            .nodes
-            .iter()
-            .filter(|(id, node)| node.state != NodeState::Lost && !observed.unreachable.contains_key(*id))
-            .map(|(id, _)| *id)
-            .collect();
-        let agreeing = self.replicas.nodes_with_same_settings(reachable).await;
+        let misconfigured = self.misconfigured_nodes(topology, observed).await;
+        if misconfigured.is_empty() {
+            return changes;
+        }
+        let observed = NodeLiveness { misconfigured, ..observed.clone() };
+        let mut changes = plan(topology, &observed, &self.limits());
         changes.retain(|planned| match planned.add_on {
-            Some(node) if planned.reason == ChangeReason::Balance && !agreeing.contains(&node) => {
+            Some(node)
+                if planned.reason == ChangeReason::Balance
+                    && !topology.balancing
+                    && observed.misconfigured.contains(&node) =>
+            {
                 tracing::debug!(
                     group = planned.group.0,
                     node = node.0,
@@ -264,6 +269,23 @@ impl Controller {
             }
             Some(_) | None => true,
         });
+        changes
+    }
+
+    /// Returns the reachable nodes whose settings differ from those of the oldest, or that do not tell theirs.
+    pub(super) async fn misconfigured_nodes(
+        &self,
+        topology: &Topology,
+        observed: &NodeLiveness,
+    ) -> BTreeSet<NodeId> {
+        let reachable: BTreeSet<NodeId> = topology
+            .nodes
+            .iter()
+            .filter(|(id, node)| node.state != NodeState::Lost && !observed.unreachable.contains_key(*id))
+            .map(|(id, _)| *id)
+            .collect();
+        let agreeing = self.replicas.nodes_with_same_settings(reachable.iter().copied().collect()).await;
+        &reachable - &agreeing
     }
 
     /// Returns the group of the next move and what holds it back, if no move can start.

@@ -221,6 +221,16 @@ impl Controller {
         command: &Command,
         observed: &NodeLiveness,
     ) -> Result<Submitted, StoreError> {
+        if let Command::Layout(LayoutStep::BeginSplit(new)) = command
+            && let Some(topology) = self.replicas.read_topology().await?
+        {
+            let misconfigured = self.misconfigured_nodes(&topology, observed).await;
+            if let Some(node) = new.nodes.iter().find(|node| misconfigured.contains(*node)) {
+                let name = ClusterState::new(topology, Vec::new()).name(*node);
+                let refusal = format!("the settings of {name} differ from the other nodes', or are unknown");
+                return Ok(Submitted::Rejected(Objection::Unsafe(refusal)));
+            }
+        }
         let reports = Reporter::new(self.replicas.clone()).report().await?;
         let is_safe = |now: &Topology| {
             unchanged(self.split_steps(now, observed).contains(command))?;

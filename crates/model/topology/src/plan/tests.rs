@@ -97,6 +97,24 @@ fn new_node_gets_replicas_with_automatic_rebalancing() {
 }
 
 #[test]
+fn repair_uses_a_misconfigured_node_only_if_there_is_no_other() {
+    for (nodes, expected) in [(5, &[5, 5, 0, 0, 5][..]), (4, &[5, 5, 0, 5][..])] {
+        let mut topology = cluster(3, 4);
+        converge(&mut topology, &NodeLiveness::default());
+        for number in 4..=nodes {
+            apply_ok(&mut topology, Command::Announce(announcement(number, "")));
+        }
+        let observed = NodeLiveness {
+            unreachable: [(NodeId(3), LIMITS.gone_after)].into(),
+            misconfigured: [NodeId(4)].into(),
+            ..NodeLiveness::default()
+        };
+        converge(&mut topology, &observed);
+        assert_eq!(loads(&topology), expected);
+    }
+}
+
+#[test]
 fn concurrent_changes_per_node_are_limited() {
     let topology = cluster(3, 16);
     let planned = plan(topology.as_ref().expect("founded"), &NodeLiveness::default(), &LIMITS);

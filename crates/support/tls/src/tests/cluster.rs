@@ -216,12 +216,12 @@ async fn ca_rotation_keeps_connections_working() {
         assert_eq!(taken.authorities(), 2);
         connect().await;
     }
-    let ca = ca.reopen().unwrap();
+    let ca = LocalCa::load(directory).unwrap();
     assert!(!ca.role_certificate(&who[0], today()).unwrap().renewed, "the old CA still issues");
 
     LocalCa::activate_successor(directory).unwrap();
     assert!(matches!(LocalCa::activate_successor(directory), Err(TlsError::NoSuccessor)));
-    let ca = ca.reopen().unwrap();
+    let ca = LocalCa::load(directory).unwrap();
     for (who, taken) in who.iter().zip([&proxy, &storage]) {
         assert!(ca.role_certificate(who, today()).unwrap().renewed);
         assert_eq!(taken.reload_if_changed().unwrap(), Reload::Replaced);

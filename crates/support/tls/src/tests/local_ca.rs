@@ -173,7 +173,7 @@ fn renewal_takes_only_our_own_due_certificates() {
     assert_eq!(std::fs::read(key).unwrap(), foreign.key.as_bytes());
     LocalCa::prepare_successor(directory.path(), today()).unwrap();
     LocalCa::activate_successor(directory.path()).unwrap();
-    let outcomes = authority.reopen().unwrap().renew_all(today()).unwrap();
+    let outcomes = LocalCa::load(directory.path()).unwrap().renew_all(today()).unwrap();
     assert!(outcomes["server"].as_ref().unwrap().renewed);
 }
 
@@ -187,6 +187,6 @@ fn retiring_a_ca_reissues_the_certificates_that_it_has_left() {
     LocalCa::prepare_successor(directory, today()).unwrap();
     LocalCa::activate_successor(directory).unwrap();
     assert_eq!(LocalCa::retire_predecessors(directory, today()).unwrap(), ["server"]);
-    let new = old.reopen().unwrap();
+    let new = LocalCa::load(directory).unwrap();
     assert!(!new.server_certificate(&[], today()).unwrap().renewed);
 }
