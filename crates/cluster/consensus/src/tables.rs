@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use kv::{Batch, Direction, KeyRange, KvError, Pending, ShardId, Table, View};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 
 use crate::machine::Subject;
@@ -271,6 +271,8 @@ impl GroupTables {
         if captured.is_last {
             *capture = None;
         }
+        // The snapshot asks for its next rows at once, and must not overtake a waiting batch.
+        MutexGuard::unlock_fair(capture);
         Ok(Some(captured))
     }
 }

@@ -23,7 +23,7 @@ use mailstore::login::AppPasswordNumber;
 use mailstore::ports::{BoxStream, LoginLimit, SessionInfo, SessionNotice};
 use mailstore::standing::{Ending, HeldLogin, Proof, Standing};
 use mailstore::{AccountId, SessionId};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use tokio::time::Instant;
 
 pub use masters::Master;
@@ -163,6 +163,7 @@ impl SessionRegistry {
             };
             behind = Bound::Excluded(*last);
             page.iter().for_each(|account| act(&mut state, *account));
+            MutexGuard::unlock_fair(state);
         }
     }
 

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use parking_lot::MutexGuard;
+
 use crate::engine::{Change, Outcome, WriteMode};
 use crate::queue::{Done, Job};
 use crate::store::Shared;
@@ -47,7 +49,10 @@ impl Shared {
     /// Applies changes, after creating the file of a new segment if they need one.
     pub(crate) fn write(&self, changes: &[Change], mode: WriteMode) -> Result<Vec<Outcome>> {
         loop {
-            let applied = self.engine.lock().apply(changes, mode);
+            let mut engine = self.engine.lock();
+            let applied = engine.apply(changes, mode);
+            // A compaction keeps the queue full, and the next batch must not overtake a waiting sync.
+            MutexGuard::unlock_fair(engine);
             match applied {
                 Ok(Some(outcomes)) => return Ok(outcomes),
                 Ok(None) => self.prepare_segment()?,

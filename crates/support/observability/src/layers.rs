@@ -19,7 +19,7 @@ use crate::traces::kind_of;
 
 /// The targets under which an export itself logs, by prefix. Exporting those events would create a feedback loop.
 const EXPORTER_TARGETS: &[&str] =
-    &["h2", "hyper", "tonic", "tower", "opentelemetry", "rustls", "observability::otlp"];
+    &["h2", "hyper", "reqwest", "tonic", "tower", "opentelemetry", "rustls", "observability::otlp"];
 
 /// Returns whether an event may have been caused by an export.
 pub fn is_from_exporter(metadata: &Metadata<'_>) -> bool {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use blobstore::{CompactionStep, UnixSeconds};
 use mailstore::time::Timestamp;
 use mailstore::{BlobId, GroupId, StoreError};
+use parking_lot::MutexGuard;
 use rpc::{ContentRequest, FetchPurpose};
 use topology::DiskUsage;
 
@@ -231,11 +232,12 @@ impl StoredContent {
         let mut after = named.after.map(store_blob);
         let mut removed = 0;
         loop {
-            let _removing = self.inner.removing.lock();
+            let removing = self.inner.removing.lock();
             if named.arrivals.is_some_and(|seen| seen != self.arrivals(group)) {
                 return Err(StoreError::unavailable("accounts are moving into the group"));
             }
             let page = store.sweep_page(store_group(group), after, &is_kept, unused_since);
+            MutexGuard::unlock_fair(removing);
             let page = page.map_err(|error| self.change_error(&error))?;
             removed += page.report.removed;
             after = page.next.filter(|next| named.covers(BlobId(next.0)));

@@ -4,6 +4,7 @@ use std::cell::Cell;
 
 use blobstore::UnixSeconds;
 use mailstore::{BlobId, GroupId, StoreError};
+use parking_lot::MutexGuard;
 
 use super::page_group;
 use crate::content::ReferencedBlobs;
@@ -37,8 +38,9 @@ impl StoredContent {
         let mut dropped = 0;
         let mut after = None;
         loop {
-            let _no_write = self.inner.pages.writing.lock();
+            let no_write = self.inner.pages.writing.lock();
             let step = store.sweep_page(page_group(group), after, &is_kept, UnixSeconds(u64::MAX));
+            MutexGuard::unlock_fair(no_write);
             let step = step.map_err(failed)?;
             kept += step.report.kept;
             dropped += step.report.removed;
