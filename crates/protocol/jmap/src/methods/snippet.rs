@@ -148,18 +148,13 @@ fn mark(text: &str, terms: &[String], context_bytes: usize, bytes_max: usize) ->
         marked_end = range.clone().filter_map(end_of_match).fold(marked_end, usize::max);
         let is_marked = range.start < marked_end;
         let opening = if is_marked && !is_open { OPEN } else { "" };
-        let escaped = match character {
-            '&' => "&amp;".to_owned(),
-            '<' => "&lt;".to_owned(),
-            '>' => "&gt;".to_owned(),
-            other => other.to_string(),
-        };
+        let escaped = quick_xml::escape::partial_escape(character.to_string());
         if html.len() + opening.len() + escaped.len() + CLOSE.len() > bytes_max {
             html.push_str(if is_open { CLOSE } else { "" });
             break;
         }
         let closes = is_marked && marked_end <= range.end;
-        html.extend([opening, &escaped, if closes { CLOSE } else { "" }]);
+        html.extend([opening, &*escaped, if closes { CLOSE } else { "" }]);
     }
     Some(html)
 }
