@@ -2,7 +2,9 @@
 
 import re
 import shutil
-from collections.abc import Iterator
+import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -13,6 +15,7 @@ from .podman import Podman, eventually
 from .test_neighbours import CERTBOT, POSTFIX, issue
 
 ADDRESSES = {"host-1": "192.0.2.11", "host-2": "192.0.2.12", "host-3": "192.0.2.13", "mail-1": "192.0.2.21"}
+MONITOR = "192.0.2.31"
 STORAGE = ["host-1", "host-2", "host-3"]
 PUBLIC_NAME = "mail.example.org"
 USER = "someone@example.org"
@@ -22,6 +25,7 @@ PROGRAMS = ["systemd-sysv", "postfix", "rspamd", "swaks", "libnet-ssleay-perl", 
 ANSWERS = {
     "--own-zone": "--yes",
     "account add": "--password-stdin",
+    "account remove": "--yes",
     "--auth PLAIN": f"--auth-password '{mail.PASSWORD}'",
     "curl ": f"--silent --show-error --user '{USER}:{mail.PASSWORD}'",
 }
@@ -33,6 +37,7 @@ def machines(podman: Podman, package: Path) -> Iterator[dict[str, Machine]]:
     share = podman.directory / "share"
     share.mkdir()
     podman.run("ip", "link", "add", "switch", "up", "type", "bridge")
+    podman.run("ip", "address", "add", f"{MONITOR}/24", "dev", "switch")
     names = [f"--add-host={name}:{address}" for name, address in ADDRESSES.items()]
     names.append(f"--add-host={PUBLIC_NAME}:{ADDRESSES['mail-1']}")
     started = {}
@@ -57,11 +62,23 @@ def machines(podman: Podman, package: Path) -> Iterator[dict[str, Machine]]:
     podman.run("ip", "link", "delete", "switch")
 
 
-def typed(machine: Machine, command: str, text: str = f"{mail.PASSWORD}\n") -> str:
+def answered(command: str) -> str:
+    return " ".join([command, *(answer for part, answer in ANSWERS.items() if part in command)])
+
+
+def typed(machine: Machine, command: str) -> str:
     """Runs a command of the page, and answers its prompts."""
-    answers = [answer for part, answer in ANSWERS.items() if part in command]
-    line = " ".join([command, *answers])
-    return machine.run("env", "FACTEUR_ADMIN_SOCKET=/var/lib/facteur/admin.sock", "sh", "-ec", line, text=text)
+    return machine.run("env", "FACTEUR_ADMIN_SOCKET=/var/lib/facteur/admin.sock", "sh", "-ec", answered(command))
+
+
+def expect(output: Callable[[], str], *parts: str, seconds: float = 60) -> None:
+    """Waits until an output has all these parts."""
+
+    def has_all() -> None:
+        printed = output()
+        assert all(part in printed for part in parts), printed
+
+    eventually(has_all, seconds)
 
 
 def prompted(page: Path, heading: str) -> list[str]:
@@ -76,8 +93,7 @@ def join(machines: dict[str, Machine], page: Path) -> None:
     invitation = printed = ""
     for name, command in commands:
         text = invitation if command == "facteur join" else mail.PASSWORD
-        answers = [answer for part, answer in ANSWERS.items() if part in command]
-        printed = machines[name].run("sh", "-ec", " ".join([command, *answers]), text=f"{text}\n")
+        printed = machines[name].run("sh", "-ec", answered(command), text=f"{text}\n")
         if "node invite" in command:
             invitation = printed
     assert "Delivered" in printed
@@ -109,29 +125,46 @@ def set_up_mail_host(podman: Podman, machines: dict[str, Machine], repository: P
 
 def exchange_mail(host: Machine, page: Path) -> None:
     receive, send, count = prompted(page, "Test the mail flow")
-    eventually(lambda: typed(host, receive), seconds=180)
+    # A message that timed out while rspamd starts might still arrive, and be counted twice.
+    expect(lambda: typed(host, "curl --max-time 5 http://127.0.0.1:11333/ping"), "pong", seconds=180)
+    typed(host, receive)
     typed(host, send)
-
-    def is_counted() -> None:
-        assert "MESSAGES 3" in typed(host, count)
-
-    eventually(is_counted)
+    expect(lambda: typed(host, count), "MESSAGES 3")
     texts = [typed(host, f"curl 'imaps://{PUBLIC_NAME}/INBOX;MAILINDEX={number}'") for number in (1, 2, 3)]
     assert sum("DKIM-Signature:" in text and "d=example.org" in text for text in texts) == 1, texts
     for recipient, refusal in [("nobody@example.org", "550 5.1.1"), ("other@example.net", "Relay access denied")]:
         assert refusal in typed(host, f"{receive.replace(USER, recipient)} || true")
 
 
-def monitor(podman: Podman, machine: Machine, page: Path, directory: Path) -> None:
+@contextmanager
+def prometheus(podman: Podman, machine: Machine, page: Path, directory: Path) -> Iterator[None]:
+    """Runs Prometheus with the page's settings, beside the machines."""
     [settings] = shown(page, "6. Set up monitoring", "yaml")
     copy_rules = shown(page, "6. Set up monitoring", "console")[0]
     (directory / "facteur.rules.yaml").write_text(machine.run("sh", "-ec", f"{copy_rules}cat facteur.rules.yaml"))
+    for name, address in ADDRESSES.items():
+        settings = settings.replace(name, address)
     (directory / "prometheus.yaml").write_text(settings)
-    podman.run("promtool", "check", "config", directory / "prometheus.yaml")
-    targets = re.findall(r"(?:host|mail)-\d:\d+", settings)
-    assert len(targets) == len(ADDRESSES)
-    for target in targets:
-        assert "facteur_" in machine.run("curl", "--silent", "--fail", f"http://{target}/metrics")
+    command = ["prometheus", "--config.file=prometheus.yaml", "--web.listen-address=127.0.0.1:9090"]
+    with podman.inside():
+        process = subprocess.Popen([*command, "--storage.tsdb.path=data", "--log.level=error"], cwd=directory)
+    with process:
+        try:
+            yield
+        finally:
+            process.kill()
+
+
+def run_drill(podman: Podman, machines: dict[str, Machine], page: Path) -> None:
+    podman("kill", "host-3")
+    host = machines["mail-1"]
+    receive, _, count = prompted(page, "Test the mail flow")
+    typed(host, receive)
+    expect(lambda: typed(host, count), "MESSAGES 4")
+    doctor, alerts = re.findall(r"^ +\$ (.+)$", page.read_text(), re.M)
+    expect(lambda: typed(machines["host-1"], f"{doctor} || true"), "node-3 has been unreachable")
+    # The alert is pending for ten minutes before it fires.
+    expect(lambda: podman.run("sh", "-ec", alerts).stdout, 'alertname="QuorumAtRisk"', seconds=120)
 
 
 @pytest.mark.long
@@ -154,13 +187,8 @@ def test_page_leads_to_a_service_that_sends_and_receives(
     eventually(lambda: typed(first, doctor), seconds=120)
     for command in prompted(page, "Check the cluster"):
         typed(first, command)
-    monitor(podman, machines["mail-1"], page, tmp_path)
-
-    podman("kill", "host-3")
-    receive, _, count = prompted(page, "Test the mail flow")
-    typed(machines["mail-1"], receive)
-
-    def has_arrived() -> None:
-        assert "MESSAGES 4" in typed(machines["mail-1"], count)
-
-    eventually(has_arrived)
+    with prometheus(podman, machines["mail-1"], page, tmp_path):
+        [query] = prompted(page, "6. Set up monitoring")
+        counts = ['role="proxy"} => 1 ', 'role="storage"} => 3 ']
+        expect(lambda: podman.run("sh", "-ec", query).stdout, *counts, seconds=120)
+        run_drill(podman, machines, page)
