@@ -259,7 +259,7 @@ impl SourceClient {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Act, Script, imap, options};
+    use crate::testing::{Act, Script, entry, imap, options};
 
     fn line(script: &Script) -> SourceClient {
         let key = Secret::new([7; 32]);
@@ -315,6 +315,26 @@ mod tests {
         assert!(found(&line, &mail).await.expect("an answer").is_some());
         assert!(found(&line, &current).await.expect("an answer").is_none());
         assert_eq!(script.lookups(), 3);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn searches_for_a_leaver_become_hourly_until_they_return() {
+        let script = Script::default();
+        let (line, mail) = (line(&script), IdentityQuery::for_mail(imap("a@example.org").name));
+        let id = SourceId { kind: "uuid".to_owned(), value: vec![1] };
+        let mut searched = Vec::new();
+        for minute in 0..200 {
+            assert!(matches!(line.find_by_id(&id, &mail.name).await, Ok(IdSearch::Absent)));
+            if script.lookups() > searched.len() {
+                searched.push(minute);
+            }
+            tokio::time::advance(options().mail_ttl).await;
+        }
+        assert_eq!(searched, [0, 1, 2, 4, 8, 16, 32, 64, 124, 184]);
+
+        line.cache.insert(&mail, Some(Arc::new(Entry { id: Some(id.clone()), ..entry("a@example.org") })));
+        script.then(Act::Know("b@example.org"));
+        assert!(matches!(line.find_by_id(&id, &mail.name).await, Ok(IdSearch::Found(_))));
     }
 
     /// Only a few requests wait, and only up to the timeout.

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::future::BoxFuture;
 use mailstore::address::Address;
+use mailstore::source_key::SourceId;
 use parking_lot::Mutex;
-use sasl::{IdentityQuery, Secret};
+use sasl::{IdSearch, IdentityQuery, Secret};
 
 use crate::client::SourceLimits;
 use crate::entry::{Entry, StoredPassword};
@@ -89,6 +91,17 @@ impl Source for Script {
     async fn find(&self, _: &IdentityQuery) -> Result<Option<Entry>, IdentityError> {
         *self.lookups.lock() += 1;
         self.act().await
+    }
+
+    fn find_by_id<'a>(
+        &'a self,
+        _: &'a SourceId,
+        _: &'a Address,
+    ) -> Option<BoxFuture<'a, Result<IdSearch<Arc<Entry>>, IdentityError>>> {
+        Some(Box::pin(async move {
+            *self.lookups.lock() += 1;
+            Ok(self.act().await?.map_or(IdSearch::Absent, |entry| IdSearch::Found(Arc::new(entry))))
+        }))
     }
 
     async fn check(&self, _: &str, password: &Secret<String>) -> Result<bool, IdentityError> {

@@ -47,6 +47,9 @@ fn describe(user: Option<&KnownUser>) -> String {
         return "user not found".to_owned();
     };
     if let Some(shared) = user.profile.as_ref().filter(|profile| !profile.members.is_empty()) {
+        if shared.has_more_members {
+            return "shared by more users than the source returns or a team address can have; mail is deferred".to_owned();
+        }
         let members: Vec<_> = shared.members.iter().map(ToString::to_string).collect();
         return format!("team address of {}", members.join(", "));
     }

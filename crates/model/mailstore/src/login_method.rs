@@ -9,6 +9,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -16,6 +17,9 @@ use crate::account::Credentials;
 use crate::address::Address;
 use crate::source_key::{SourceId, SourceKey};
 use crate::time::Timestamp;
+
+/// How long mail waits for a user whom their source no longer finds. It is longer than the five days for which MTAs usually retry.
+pub const MISSING_DURATION: Duration = Duration::from_hours(7 * 24);
 
 const MEMBERS_ONLY: u8 = 229;
 const AT_SOURCE: u8 = 230;
@@ -67,6 +71,10 @@ pub struct SourceFindings {
     pub missing_since: Option<Timestamp>,
     /// Whether staff have set a forward since then.
     pub has_staff_forward: bool,
+    /// Whether the source still had the owner then, but only for logins.
+    pub is_denied_mail: bool,
+    /// The account's address, if the source has given it to somebody else, or has given the owner another.
+    pub lost_address: Option<Address>,
 }
 
 /// How an identity source finds the user who receives an account's mail.
@@ -246,6 +254,10 @@ impl SourceFindings {
         if self.has_staff_forward {
             parts.push("forward".to_owned());
         }
+        if self.is_denied_mail {
+            parts.push("denied".to_owned());
+        }
+        parts.extend(self.lost_address.as_ref().map(|address| format!("lost {address}")));
         parts
     }
 
@@ -261,6 +273,8 @@ impl SourceFindings {
                 }
                 ("missing", millis) => findings.missing_since = millis.parse().ok().map(Timestamp),
                 ("forward", _) => findings.has_staff_forward = true,
+                ("denied", _) => findings.is_denied_mail = true,
+                ("lost", address) => findings.lost_address = Address::parse(address),
                 _ => {}
             }
         }
@@ -348,9 +362,11 @@ mod tests {
             listed: [address("sales@example.org")].into(),
             missing_since: Some(Timestamp(7)),
             has_staff_forward: true,
+            is_denied_mail: true,
+            lost_address: Some(address("anna@example.org")),
         };
         let link = linked().with_findings(|stored| *stored = findings.clone());
-        let stored = b"\xe6\nanna@example.org\n\nweb12p1\nweb13p1\x1elisted sales@example.org\x1eid 00ff objectGUID\x1emissing 7\x1eforward";
+        let stored = b"\xe6\nanna@example.org\n\nweb12p1\nweb13p1\x1elisted sales@example.org\x1eid 00ff objectGUID\x1emissing 7\x1eforward\x1edenied\x1elost anna@example.org";
         assert_eq!(Credentials::from(link.clone()).0, &stored[..]);
         assert_eq!((link.findings(), link.names()), (&findings, linked().names()));
         assert_eq!(link.with_key(SourceKey::new("uuid", b"ben")).findings().id, None);

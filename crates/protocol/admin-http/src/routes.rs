@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::{Request, State};
 use axum::http::header::{ALLOW, CACHE_CONTROL, CONNECTION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
-use axum::http::{HeaderValue, StatusCode};
+use axum::http::{HeaderValue, Method, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -130,9 +130,9 @@ async fn around(
     let sender = token.map_or(Sender::Address(origin.client.address), |token| token.hash.into());
     let is_admitted = shared.throttle.admits(sender, Instant::now());
     let is_for_users = request.uri().path().split('/').take(3).eq(["", "v1", "me"]);
-    let is_read = request.method().is_safe();
+    let method = request.method().clone();
     // Even before a refusal: a connection with an unread body is closed, and the client's next request would fail.
-    let mut response = match buffered(request).await {
+    let response = match buffered(request).await {
         Err(problem) => ([(CONNECTION, "close")], problem).into_response(),
         Ok(request) if is_admitted => as_problem(next.run(request).await).await,
         Ok(_) => {
@@ -143,9 +143,7 @@ async fn around(
                 .into_response()
         }
     };
-    if is_read && response.extensions().get::<UnknownOutcome>().is_some() {
-        response = Problem::from(mailstore::StoreError::unavailable("no response in time")).into_response();
-    }
+    let mut response = without_claim_of_change(&method, response);
     if is_for_users && response.extensions().get::<Outage>().is_some() {
         response = Problem::unavailable("your account cannot be reached right now")
             .because("own_account_unavailable")
@@ -162,6 +160,14 @@ async fn around(
     let headers = response.headers_mut();
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    response
+}
+
+/// Turns the unknown outcome of a read into a plain outage, because a read cannot have changed anything.
+fn without_claim_of_change(method: &Method, response: Response) -> Response {
+    if method.is_safe() && response.extensions().get::<UnknownOutcome>().is_some() {
+        return Problem::from(mailstore::StoreError::unavailable("no response in time")).into_response();
+    }
     response
 }
 
@@ -183,4 +189,22 @@ async fn as_problem(response: Response) -> Response {
     };
     let allow = head.headers.get(ALLOW).map(|allow| [(ALLOW, allow.clone())]);
     (allow, problem).into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn read_never_claims_a_change() {
+        for (method, code) in [(Method::GET, "unavailable"), (Method::POST, "outcome_unknown")] {
+            let unknown = Problem::from(mailstore::StoreError::OutcomeUnknown).into_response();
+            let response = without_claim_of_change(&method, unknown);
+            assert_eq!(response.status(), StatusCode::SERVICE_UNAVAILABLE);
+            let body = axum::body::to_bytes(response.into_body(), BODY_BYTES_MAX).await.expect("a body");
+            let problem: serde_json::Value = serde_json::from_slice(&body).expect("JSON");
+            assert_eq!(problem["code"], code);
+            assert_eq!(problem["detail"].to_string().contains("change"), method == Method::POST, "{problem}");
+        }
+    }
 }

@@ -7,7 +7,7 @@
 //! | Present | Is accepted. With a stable ID, the account takes their address | Follow the entry |
 //! | Missing | Is deferred | Go to a [successor](Provisioner::may_succeed), and stay otherwise |
 //! | Gone | Is refused | Are released |
-//! | Unknown | Is accepted, unless the owner was absent before | Stay |
+//! | Unknown | Is accepted if it was before, and deferred otherwise | Stay |
 //!
 //! An account with members, or with a forward that staff have set during the absence, accepts mail regardless. An account cannot
 //! release its main address, so the mail for that is sent on to the successor's account.
@@ -50,14 +50,13 @@ impl Provisioner {
                 };
             }
             let Some(link) = account.credentials.source_link() else { return Ok(false) };
-            let Ownership { owner, successor } = Box::pin(self.follow_owner(&account, &link)).await?;
+            let Ownership { owner, successor, .. } = Box::pin(self.follow_owner(&account, &link)).await?;
             // A proxy of 0.6.0 would not ask who has the address instead.
             let must_defer = successor.is_some() && !self.store.keeps_source_findings();
             let takes_mail = match owner {
                 Owner::Present(_) => true,
-                // Even with members, the address may have become somebody else's.
-                Owner::Unknown => link.missing_since().is_none(),
-                Owner::Missing | Owner::Gone => self.outlives_owner(&account, &link).await?,
+                Owner::Unknown if link.missing_since().is_none() => true,
+                Owner::Missing | Owner::Gone | Owner::Unknown => self.outlives_owner(&account, &link).await?,
             };
             if must_defer || !takes_mail {
                 return Err(match owner {
@@ -67,7 +66,9 @@ impl Provisioner {
                     Owner::Missing | Owner::Gone => self.defer_for_owner(&account, successor.as_deref()),
                 });
             }
-            Ok(successor.is_some() || has_moved(&account, &owner))
+            Ok(successor.is_some()
+                || has_moved(&account, &owner)
+                || had_lost_address(&account, &link, &owner))
         })
     }
 
@@ -124,15 +125,15 @@ impl Provisioner {
         let found = self.find_owner(&IdentityQuery::for_mail(account.address.clone()), account, link).await?;
         match &found.owner {
             Owner::Present(user) if !user.is_stale => {
-                Box::pin(self.follow_entry(account, link, user, found.successor.is_some())).await?;
+                Box::pin(self.follow_entry(account, link, user, &found)).await?;
             }
             Owner::Present(_) | Owner::Unknown => {}
-            Owner::Missing => self.store_absence(account, true).await,
+            Owner::Missing => self.store_ownership(account, &found, found.successor.is_some()).await,
             Owner::Gone => {
                 for alias in &link.findings().listed {
                     self.release_alias(account, alias).await?;
                 }
-                self.store_absence(account, true).await;
+                self.store_ownership(account, &found, found.successor.is_some()).await;
             }
         }
         Ok(found)
@@ -144,14 +145,14 @@ impl Provisioner {
         account: &Account,
         link: &SourceLink,
         user: &UserProfile,
-        has_successor: bool,
+        found: &Ownership,
     ) -> Result<(), StoreError> {
         // Before the rename, which would refuse to carry these into another domain.
         for alias in link.findings().listed.iter().filter(|alias| !user.lists(alias)) {
             self.release_alias(account, alias).await?;
         }
         let mut account = account.clone();
-        let mut has_lost_address = has_successor;
+        let mut has_lost_address = found.successor.is_some();
         if user.is_tied_to(&account) && !has_address(&account, &user.address) {
             let address = Box::pin(self.sync_address(&account, user)).await?;
             if address == account.address {
@@ -162,8 +163,7 @@ impl Provisioner {
                 account.address = address;
             }
         }
-        // While the account has somebody else's address, an outage must not send their mail to it.
-        self.store_absence(&account, has_lost_address).await;
+        self.store_ownership(&account, found, has_lost_address).await;
         Box::pin(self.sync(&account, user)).await?;
         if has_address(&account, &user.address) && !matches!(account.state, AccountState::Removed { .. }) {
             Box::pin(self.add_aliases(&account, link, user)).await?;
@@ -220,13 +220,16 @@ impl Provisioner {
         link: &SourceLink,
     ) -> Result<Option<AccountId>, StoreError> {
         let address = &account.address;
-        let Ownership { owner, successor } = Box::pin(self.follow_owner(account, link)).await?;
+        let Ownership { owner, successor, .. } = Box::pin(self.follow_owner(account, link)).await?;
         if matches!(&owner, Owner::Present(user) if !has_address(account, &user.address))
             && self.store.read_account(account.id, tables::account).await?.address != *address
         {
             return Err(RELEASED);
         }
         let Some(user) = successor else {
+            if had_lost_address(account, link, &owner) {
+                return Err(SourceOutage::Timeout.into());
+            }
             // The account could not follow its owner, and the address may have been another user's since.
             return if has_moved(account, &owner) { Err(SourceOutage::NotRenamed.into()) } else { Ok(None) };
         };
@@ -264,7 +267,7 @@ impl Provisioner {
             (Owner::Present(owner), _) => !owner.lists(alias),
             (Owner::Missing, Some(user)) if self.may_succeed(account, alias, user).await? => true,
             (Owner::Missing, Some(_)) => {
-                self.store_absence(account, true).await;
+                self.store_ownership(account, &found, found.successor.is_some()).await;
                 return Err(self.defer_for_owner(account, found.successor.as_deref()));
             }
             (Owner::Missing, None) | (Owner::Unknown, _) => false,
@@ -330,14 +333,31 @@ impl Provisioner {
         SourceOutage::OwnerMissing.into()
     }
 
+    /// Stores what the source has answered, for later deliveries and for its outages. A failure does not fail the delivery.
+    async fn store_ownership(&self, account: &Account, found: &Ownership, has_lost_address: bool) {
+        debug_assert!(!matches!(found.owner, Owner::Unknown), "an outage changes nothing");
+        let lost_address = if has_lost_address { Some(account.address.clone()) } else { None };
+        let stored = async {
+            self.update_findings(account, |findings| {
+                findings.is_denied_mail = found.is_denied_mail;
+                findings.lost_address.clone_from(&lost_address);
+            })
+            .await?;
+            self.store_absence(account, !matches!(found.owner, Owner::Present(_))).await
+        };
+        if let Err(error) = Box::pin(stored).await {
+            tracing::debug!(account = %account.id, %error, "failed to store whether an account's owner is absent; the next delivery tries again");
+        }
+    }
+
     /// Stores since when an account's owner is absent. A later absence gets its seven days again.
-    async fn store_absence(&self, account: &Account, is_absent: bool) {
-        let Some(link) = account.credentials.source_link() else { return };
+    async fn store_absence(&self, account: &Account, is_absent: bool) -> Result<(), StoreError> {
+        let Some(link) = account.credentials.source_link() else { return Ok(()) };
         if link.missing_since().is_some() == is_absent {
-            return;
+            return Ok(());
         }
         let now = self.store.steady_now();
-        let stored = match (link.owner_lookup(), is_absent) {
+        match (link.owner_lookup(), is_absent) {
             (OwnerLookup::ByLoginName, true) => {
                 self.update_link(account.id, |link| link.with_owner_lookup(OwnerLookup::MissingSince(now)))
                     .await
@@ -349,9 +369,6 @@ impl Provisioner {
                 self.update_findings(account, |findings| findings.missing_since = is_absent.then_some(now))
                     .await
             }
-        };
-        if let Err(error) = stored {
-            tracing::debug!(account = %account.id, %error, "failed to store whether an account's owner is absent; the next delivery tries again");
         }
     }
 }
@@ -359,4 +376,9 @@ impl Provisioner {
 /// Returns whether an account's owner, who is known by their ID, no longer has its address.
 fn has_moved(account: &Account, owner: &Owner) -> bool {
     matches!(owner, Owner::Present(user) if user.is_tied_to(account) && !user.lists(&account.address))
+}
+
+/// Returns whether the source is unreachable, and its last answer has taken an account's address from it.
+fn had_lost_address(account: &Account, link: &SourceLink, owner: &Owner) -> bool {
+    matches!(owner, Owner::Unknown) && link.findings().lost_address.as_ref() == Some(&account.address)
 }

@@ -30,9 +30,9 @@ impl Authenticator {
             self.store.read_account(account, |rows| Ok((tables::account(rows)?, read::safeguards(rows)?)));
         let (current, safeguards) = stored.await?;
         let now = self.store.steady_now();
-        // The new password raises the version once more than securing records. Any later one raises it again.
+        // Every new password counts as a change of access. If securing was the last one, it has set the current password.
         let is_repetition = secures
-            && current.credentials_version == safeguards.secured_version.saturating_add(1)
+            && safeguards.access_changed == safeguards.secured
             && safeguards.secured.is_some_and(|secured| now < secured.after(REPETITION_WINDOW));
         // A removed account refuses every password, so an answer here would let staff guess without replacing it.
         if is_repetition || matches!(current.state, AccountState::Removed { .. }) {

@@ -31,6 +31,7 @@ fn problems(server: &Server, text: &str) -> Vec<Value> {
 fn printed_remedies_end_all_conflicts() {
     let scratch = Scratch::new();
     let file = scratch.join("users");
+    let crowd: Vec<_> = (0..=1_000).map(|number| format!("user{number}")).collect();
     let before = [
         ("missing", ""),
         ("reused", "stable_id=1"),
@@ -44,17 +45,15 @@ fn printed_remedies_end_all_conflicts() {
     assert_eq!(before.map(|(name, _)| code(&server, name)), ["250"; 5]);
     server.admin_ok(&["alias", "add", ACCOUNTS[0], "sales@example.org"]);
     server.admin_ok(&["account", "rename", "vacated@example.org", "renamed@example.org"]);
-    write(
-        &file,
-        &[
-            ("reused", "stable_id=4"),
-            ("left", "stable_id=3"),
-            ("right", "stable_id=2 aliases=sales@example.org"),
-            ("vacated", ""),
-            ("renamed", ""),
-            ("married", ""),
-        ],
-    );
+    let after = [
+        ("reused", "stable_id=4"),
+        ("left", "stable_id=3"),
+        ("right", "stable_id=2 aliases=sales@example.org"),
+        ("vacated", ""),
+        ("renamed", ""),
+        ("married", ""),
+    ];
+    write(&file, &after);
 
     let cases = [
         ("missing", "no longer finds", "451", "550"),
@@ -63,8 +62,8 @@ fn printed_remedies_end_all_conflicts() {
         ("sales", "an administrator has set", "250", "250"),
         ("left", "cannot take", "250", "250"),
     ];
-    for (name, text, before, after) in cases {
-        assert_eq!(code(&server, name), before, "{name}");
+    for (name, text, first_code, last_code) in cases {
+        assert_eq!(code(&server, name), first_code, "{name}");
         let problem = wait::until(text, || problems(&server, text).pop());
         assert!(problem["problem"].to_string().contains(&format!("{name}@example.org")), "{problem}");
         let command = problem["command"]
@@ -81,10 +80,25 @@ fn printed_remedies_end_all_conflicts() {
         if name == "vacated" {
             server.admin_ok(&["account", "passwd", "vacated@example.org", "--from-source"]);
         }
-        assert_eq!(code(&server, name), after, "{name}");
+        assert_eq!(code(&server, name), last_code, "{name}");
     }
     assert_eq!(["right", "married"].map(|name| code(&server, name)), ["250"; 2]);
     assert_eq!(messages_of(&server, "married@example.org", PASSWORD), 2);
+
+    let share_among = |users: &[String]| {
+        let lines: Vec<_> = users.iter().map(|user| (user.as_str(), "aliases=all@example.org")).collect();
+        write(&file, &[&after[..], &lines[..]].concat());
+    };
+    share_among(&crowd);
+    assert_eq!(code(&server, "all"), "451");
+    let problem = wait::until("unclear users", || problems(&server, "does not name clearly").pop());
+    let command: Vec<_> = problem["command"].as_str().expect("a command").split(' ').skip(1).collect();
+    let tested = server.admin_ok(&command);
+    assert!(tested.contains("mail is deferred"), "{tested}");
+    share_among(&crowd[..2]);
+    let tested = server.admin_ok(&command);
+    assert!(tested.contains("team address of user0@example.org, user1@example.org"), "{tested}");
+    assert_eq!(code(&server, "all"), "250");
     wait::until("the end of all conflicts", || problems(&server, "@example.org").is_empty().then_some(()));
 }
 

@@ -35,7 +35,7 @@ fn explain(kind: &str, address: &str) -> (&'static str, Fix) {
             format!("facteur account rename {address} OTHER-ADDRESS"),
         ),
         "not_renamed" => (
-            "accounts cannot take their user's new address from the identity source",
+            "accounts cannot take their user's new address from the identity source, which can defer mail for the old one",
             "Free the new address. If two users have swapped theirs, give one of the accounts any other address, and both follow. For another \
              domain, rename the account to its new address, which shows what prevents that.",
             format!("facteur account rename {address} OTHER-ADDRESS"),

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use accounts::AccountRouter;
 use mailstore::command::{Command, Subject};
+use mailstore::login_method::MISSING_DURATION;
 use mailstore::outgoing::Route;
 use mailstore::outgoing::{Outgoing, OutgoingCommand, OutgoingMail, OutgoingNumber, OutgoingRecipient};
 use mailstore::ports::DeliveryContent;
@@ -17,7 +18,7 @@ use throttle::Backoff;
 
 use super::original::Original;
 use super::purge::Hold;
-use super::report::reason;
+use super::report::{UNCONFIRMED, reason};
 use super::status::{RecipientStatus, failures};
 use super::{BACKOFF, Outbox, ThrottledProblem};
 use crate::queues::AccountQueue;
@@ -289,10 +290,11 @@ impl Outbox {
     ) {
         let options = &self.options;
         let outgoing = &attempt.outgoing;
-        let is_over =
-            self.store.environment().expiry_now() >= outgoing.lifetime_start.after(options.lifetime);
-        let recipients = outgoing.mail.recipients.iter();
-        let statuses = recipients.zip(results.into_iter().map(|result| RecipientStatus::of(result, is_over)));
+        let now = self.store.environment().expiry_now();
+        let statuses = outgoing.mail.recipients.iter().zip(results).map(|(recipient, result)| {
+            let is_over = now >= outgoing.lifetime_start.after(self.lifetime_after(&result));
+            (recipient, RecipientStatus::of(result, is_over))
+        });
         let statuses: Vec<(&OutgoingRecipient, RecipientStatus)> = statuses.collect();
         for (recipient, status) in &statuses {
             self.log_status(queue, attempt, recipient, status);
@@ -338,6 +340,15 @@ impl Outbox {
                     "failed to commit the retry time; the next attempt is delayed"
                 );
             }
+        }
+    }
+
+    /// Returns how long a recipient with this result stays queued. A missing user's copy waits as long as their other mail.
+    fn lifetime_after(&self, result: &RecipientResult) -> Duration {
+        if matches!(result, RecipientResult::Deferred(refusal) if *refusal == Refusal::local(UNCONFIRMED)) {
+            self.options.lifetime.max(MISSING_DURATION)
+        } else {
+            self.options.lifetime
         }
     }
 

@@ -21,6 +21,7 @@ use smarthost::{RecipientResult, Refusal};
 use tokio_util::sync::CancellationToken;
 
 use super::original::Original;
+use super::report::UNCONFIRMED;
 use super::send::{Attempt, attempt_timeout};
 use super::{BACKOFF, Outbox};
 use crate::owner_notices::date;
@@ -242,7 +243,8 @@ fn refused(refusal: RecipientRefusal) -> RecipientResult {
     match refusal {
         RecipientRefusal::Unknown => RecipientResult::Refused(Refusal::local("5.1.1")),
         RecipientRefusal::OverQuota => RecipientResult::Deferred(Refusal::local("4.2.2")),
-        RecipientRefusal::NoSpace | RecipientRefusal::Temporary | RecipientRefusal::Undecided => deferred(),
+        RecipientRefusal::Undecided => RecipientResult::Deferred(Refusal::local(UNCONFIRMED)),
+        RecipientRefusal::NoSpace | RecipientRefusal::Temporary => deferred(),
     }
 }
 

@@ -20,6 +20,8 @@ pub(super) enum Ids {
 pub(super) struct Directory {
     ids: Ids,
     pub(super) people: Mutex<Vec<Person>>,
+    /// The number of a person whom it finds only for submission.
+    pub(super) only_sends: Mutex<Option<usize>>,
     pub(super) is_unreachable: Mutex<bool>,
     pub(super) lookups: Mutex<usize>,
 }
@@ -42,6 +44,7 @@ impl Directory {
         Arc::new(Self {
             ids,
             people: Mutex::default(),
+            only_sends: Mutex::default(),
             is_unreachable: Mutex::default(),
             lookups: Mutex::default(),
         })
@@ -91,6 +94,8 @@ impl IdentitySource for Directory {
             return StoredAccounts.look_up(query, account).await;
         }
         let mut people = self.read()?;
+        let only_sends = *self.only_sends.lock();
+        people.retain(|person| only_sends != Some(person.number) || query.protocol == Protocols::SUBMISSION);
         let users = users_of(&people, query.name.as_str());
         people.retain(|person| users.contains(&person.number));
         let profile = match people.as_slice() {

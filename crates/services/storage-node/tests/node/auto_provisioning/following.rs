@@ -21,6 +21,7 @@ const SALES: &str = "sales@example.org";
 const SUPPORT: &str = "support@example.org";
 const DEFERRED: Result<(), RecipientRefusal> = Err(RecipientRefusal::Undecided);
 const REFUSED: Result<(), RecipientRefusal> = Err(RecipientRefusal::Unknown);
+const MINUTE: Duration = Duration::from_mins(1);
 const ALL_IDS: [Ids; 3] = [Ids::Searchable, Ids::Returned, Ids::None];
 
 fn conflicts(world: &World) -> Vec<String> {
@@ -101,6 +102,8 @@ async fn manager_gets_the_mail_of_a_leaver_before_and_after_the_removal() {
             assert_eq!(router.sender_logins(&address(ED).into()).await, Ok(vec![address(ANNA)]));
             *source.is_unreachable.lock() = true;
             assert_eq!(mail_for(&router, ED).await, DEFERRED);
+            assert_eq!(router.sender_logins(&address(ED).into()).await.map(drop), DEFERRED);
+            assert_eq!(router.resolve_copy(ED, None).await.map(drop), DEFERRED, "a copy is bound to nobody");
             *source.is_unreachable.lock() = false;
             router.account_remove(&by_address(ED), None).await.expect("removed");
             assert_eq!((recipient(&router, ED).await, mail_for(&router, SALES).await), (anna, REFUSED));
@@ -114,7 +117,12 @@ async fn new_address_loses_no_team_copy_and_no_alias() {
     for ids in ALL_IDS {
         let source = Directory::new(ids);
         source.publish([person(1, ANNA, &[]), person(2, ED, &[])]);
-        let mut office = Office::with(|machine| machine.identities = Arc::clone(&source) as _).await;
+        let mut office = Office::with(|machine| {
+            machine.identities = Arc::clone(&source) as _;
+            let outgoing = &mut machine.options.node.outgoing;
+            (outgoing.lifetime, outgoing.pause_min, outgoing.pause_max) = (MINUTE, MINUTE, MINUTE);
+        })
+        .await;
         // Neither user has an account yet.
         office.team(SALES, &[ANNA, ED]).await.expect("a team");
         office.router.alias_add(&by_address(ANNA), address(SUPPORT)).await.expect("an alias");
@@ -123,12 +131,14 @@ async fn new_address_loses_no_team_copy_and_no_alias() {
         if ids != Ids::Searchable {
             assert_eq!(office.served(mail_for(&office.router, SUPPORT)).await, DEFERRED);
             assert_eq!(conflicts(&office.world), [format!("owner_missing {ANNA}")]);
+            // Her copy outlasts the lifetime of other queued mail.
+            office.wait(3 * MINUTE).await;
             let anna = by_address(ANNA);
             office
                 .served(office.router.account_rename(&anna, address(MARRIED), false))
                 .await
                 .expect("renamed");
-            office.wait(Duration::from_mins(20)).await;
+            office.wait(2 * MINUTE).await;
         }
         office.send("B", &[SUPPORT]).await;
         assert_eq!(office.stored(&[MARRIED, ED]).await, [2, 1], "{ids:?}");
@@ -148,6 +158,12 @@ async fn account_of_a_leaver_takes_mail_only_for_members_or_a_later_forward_by_s
             let forward = Forward { targets: targets(&[ANNA]), keeps_copy: false };
             router.forward_set(&ed, forward).await.expect("a forward");
         };
+        let mail_in_outage = async || {
+            *source.is_unreachable.lock() = true;
+            let result = mail_for(router, ED).await;
+            *source.is_unreachable.lock() = false;
+            result
+        };
         let work = async {
             assert_eq!(mail_for(router, ED).await, Ok(()));
             forward().await;
@@ -156,20 +172,75 @@ async fn account_of_a_leaver_takes_mail_only_for_members_or_a_later_forward_by_s
             router.account_suspend(&ed, false).await.expect("resumed");
             source.publish(&both[..1]);
             assert_eq!(mail_for(router, ED).await, absent, "the forward is older");
+            assert_eq!(mail_in_outage().await, DEFERRED);
             forward().await;
-            assert_eq!(mail_for(router, ED).await, Ok(()));
+            assert_eq!([mail_for(router, ED).await, mail_in_outage().await], [Ok(()), Ok(())]);
 
             source.publish(both.clone());
             assert_eq!(mail_for(router, ED).await, Ok(()));
             source.publish(&both[..1]);
             assert_eq!(mail_for(router, ED).await, absent, "he was back");
             router.member_change(&ed, vec![address(ANNA)], Vec::new()).await.expect("a member");
-            assert_eq!(mail_for(router, ED).await, Ok(()));
+            assert_eq!([mail_for(router, ED).await, mail_in_outage().await], [Ok(()), Ok(())]);
             router.member_change(&ed, Vec::new(), vec![address(ANNA)]).await.expect("no member");
         };
         office.served(Box::pin(work)).await;
         tokio::time::advance(Duration::from_hours(7 * 24 + 1)).await;
         assert_eq!(office.served(mail_for(router, ED)).await, REFUSED);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn user_whose_account_cannot_follow_is_not_absent() {
+    let source = Directory::new(Ids::Returned);
+    source.publish([person(1, ANNA, &[SALES])]);
+    let world = source.world(1).await;
+    world.add_account(MARRIED, PASSWORD).await.expect("an account");
+    let router = world.router();
+    let work = async {
+        let anna = recipient(&router, ANNA).await;
+        source.publish([person(1, MARRIED, &[SALES])]);
+        for is_unreachable in [false, true] {
+            *source.is_unreachable.lock() = is_unreachable;
+            assert_eq!(
+                (mail_for(&router, ANNA).await, recipient(&router, SALES).await),
+                (DEFERRED, anna.clone())
+            );
+        }
+        *source.is_unreachable.lock() = false;
+    };
+    world.with_maintenance(Box::pin(work)).await;
+    tokio::time::advance(Duration::from_hours(8 * 24)).await;
+    source.publish([person(2, ED, &[])]);
+    let mail = world.with_maintenance(Box::pin(mail_for(&router, ANNA))).await;
+    assert_eq!(mail, DEFERRED, "her seven days begin now");
+}
+
+#[tokio::test(start_paused = true)]
+async fn mail_of_a_user_who_may_only_send_is_refused_at_once() {
+    for ids in [Ids::Returned, Ids::None] {
+        let source = Directory::new(ids);
+        source.publish([person(1, ED, &[])]);
+        let world = source.world(1).await;
+        let router = world.router();
+        let work = async {
+            assert_eq!(mail_for(&router, ED).await, Ok(()));
+            *source.only_sends.lock() = Some(1);
+            assert_eq!((mail_for(&router, ED).await, conflicts(&world)), (REFUSED, Vec::new()));
+            *source.lookups.lock() = 0;
+            assert_eq!(mail_for(&router, ED).await, REFUSED);
+            assert_eq!(
+                *source.lookups.lock(),
+                2,
+                "the check and its confirmation make the same query for mail"
+            );
+
+            *source.only_sends.lock() = None;
+            assert_eq!(mail_for(&router, ED).await, Ok(()));
+            source.publish([person(2, ANNA, &[])]);
+            assert_eq!(mail_for(&router, ED).await, DEFERRED);
+        };
+        world.with_maintenance(Box::pin(work)).await;
     }
 }
 

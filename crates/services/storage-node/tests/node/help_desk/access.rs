@@ -84,7 +84,16 @@ async fn stolen_password_is_not_replaced_with_itself() {
     assert_eq!(secure(new.clone()).await, Ok(()), "a repetition");
     assert_eq!(desk.account_reset_secret(&anna, new.clone()).await, refused);
     tokio::time::advance(Duration::from_hours(2)).await;
-    assert_eq!(secure(new).await, refused, "it may have been stolen since");
+    assert_eq!(secure(new.clone()).await, refused, "it may have been stolen since");
+
+    // Unlike a password, a hash is stored as it is, so its repetition changes no credentials.
+    let hash = "$5$rounds=10000$saltstringsaltst$3xv.VbSHBb41AL9AvLeujZkZRBAwqFMz2.opqey6IcA";
+    for attempt in 1..=3 {
+        assert_eq!(secure(SecretChange::Hash(hash.to_owned())).await, Ok(()), "attempt {attempt}");
+        tokio::time::advance(Duration::from_secs(1)).await;
+    }
+    assert_eq!(desk.account_set_secret(&anna, new.clone()).await, Ok(()));
+    assert_eq!(secure(new).await, refused, "no securing has set it");
 }
 
 #[tokio::test(start_paused = true)]
