@@ -67,7 +67,7 @@ section! {
         quota_attribute: Option<String> = "";
         /// Unit of the quota attribute.
         quota_unit: ByteSize = "1B" in "1B" to "1TiB";
-        /// Attribute that holds the aliases of a new account.
+        /// Attribute that holds the aliases, which an account follows.
         alias_attribute: Option<String> = "";
         /// Attributes that hold a user's stable ID; the first that an entry has is used. An account follows its ID when the
         /// address changes. Empty ties accounts to addresses only.
