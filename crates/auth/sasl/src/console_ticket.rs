@@ -16,6 +16,7 @@ use crate::token::{KeyRing, TokenSigner, optional_address, put_address};
 const KIND: u8 = 0xc3;
 const USER: u8 = 1;
 const STAFF: u8 = 2;
+const DOWNLOAD: u8 = 7;
 /// The tags of optional fields.
 const AUTHENTICATED: u8 = 3;
 const HASH_DIGEST: u8 = 4;
@@ -49,6 +50,13 @@ pub enum TicketHolder {
         /// The version of its credentials at the login.
         credentials_version: u64,
     },
+    /// The owner of an account, who may start a download of its mail and nothing else.
+    Download {
+        /// The account.
+        account: AccountId,
+        /// The version of its credentials at the login.
+        credentials_version: u64,
+    },
     /// The holder of an API token.
     Staff {
         /// The hash under which the token is stored.
@@ -67,6 +75,11 @@ impl TokenSigner {
         match claims.holder {
             TicketHolder::User { account, credentials_version } => {
                 body.put_u8(USER);
+                body.put_slice(&account.0);
+                body.put_u64(credentials_version);
+            }
+            TicketHolder::Download { account, credentials_version } => {
+                body.put_u8(DOWNLOAD);
                 body.put_slice(&account.0);
                 body.put_u64(credentials_version);
             }
@@ -113,6 +126,9 @@ fn decode(reader: &mut Reader<'_>) -> Option<ConsoleClaims> {
         USER => {
             TicketHolder::User { account: AccountId(reader.array()?), credentials_version: reader.u64()? }
         }
+        DOWNLOAD => {
+            TicketHolder::Download { account: AccountId(reader.array()?), credentials_version: reader.u64()? }
+        }
         STAFF => TicketHolder::Staff { token: reader.array()?, created: Timestamp(reader.u64()?) },
         _ => return None,
     };
@@ -149,9 +165,10 @@ mod tests {
         ring.insert(signer.id(), signer.public_key());
         let user = TicketHolder::User { account: AccountId([2; 16]), credentials_version: 3 };
         let staff = TicketHolder::Staff { token: [4; 32], created: Timestamp(5) };
+        let download = TicketHolder::Download { account: AccountId([2; 16]), credentials_version: 3 };
         let dated = Some(Timestamp(6));
         for (holder, authenticated, hash_digest) in
-            [(user, None, None), (user, dated, Some([7; 32])), (staff, dated, None)]
+            [(user, None, None), (user, dated, Some([7; 32])), (staff, dated, None), (download, None, None)]
         {
             let claims = ConsoleClaims {
                 holder,

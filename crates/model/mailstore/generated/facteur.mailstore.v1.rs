@@ -627,7 +627,7 @@ pub struct IndexedMailbox {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SupportCommand {
-    #[prost(oneof = "support_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "support_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub kind: ::core::option::Option<support_command::Kind>,
 }
 /// Nested message and enum types in `SupportCommand`.
@@ -655,6 +655,8 @@ pub mod support_command {
         EndSessions(super::Unit),
         #[prost(message, tag = "10")]
         RestoreAccess(super::RestoreAccess),
+        #[prost(message, tag = "11")]
+        RecordDownload(super::Unit),
     }
 }
 /// Keeps the logins that had ended from going on in a restored account.

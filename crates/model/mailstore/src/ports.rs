@@ -42,7 +42,9 @@ pub use session::{
     Authentication, ChannelBinding, Login, LoginFailure, LoginLimit, LoginRequest, SaslExchange, SaslOutcome,
     SessionNotice, SessionSubscription,
 };
-pub use support::{AccountScope, NodeSupport, PasswordResets, SourceLogins, SupportAdministration};
+pub use support::{
+    AccountScope, DownloadRecords, NodeSupport, PasswordResets, SourceLogins, SupportAdministration,
+};
 pub use tenants::{
     AccountLists, AccountPage, AclChange, AclEntry, NodeTenants, SharedAccountAdd, TenantAdministration,
 };

@@ -76,6 +76,8 @@ pub enum SupportCommand {
     RestoreSecured(Timestamp),
     /// Ends all sessions, as a new password does.
     EndSessions,
+    /// Tells the history that the owner downloads all their mail.
+    RecordDownload,
     /// Keeps the logins that had ended from going on in a restored account. Neither value is lowered.
     RestoreAccess {
         /// A version that no login has.

@@ -24,6 +24,8 @@ impl FeatureLevel {
     pub const LAPSING_DOMAINS: Self = Self(17);
     /// Users are warned of a nearly full quota unless the settings say otherwise.
     pub const QUOTA_WARNING_BY_DEFAULT: Self = Self(17);
+    /// Users download their mail, which their history records.
+    pub const MAIL_DOWNLOADS: Self = Self(17);
     /// An account records whether its last import was complete.
     pub const IMPORT_OUTCOME: Self = Self(17);
     /// An account records its owner's ID in the identity source, the aliases that their entry lists, and their absence.

@@ -9,12 +9,13 @@ use mailstore::address::Address;
 use mailstore::border::{Agent, BorderError};
 use mailstore::command::{AccountCommand, Command};
 use mailstore::ports::{
-    AccountScope, AccountSelector, PasswordResets, SecretChange, SecretOwner, SourceLogins,
+    AccountScope, AccountSelector, DownloadRecords, PasswordResets, SecretChange, SecretOwner, SourceLogins,
     SupportAdministration,
 };
 use mailstore::standing::SourceLogin;
 use mailstore::support::{
-    Actor, History, HistoryQuery, Inventory, InventoryKind, Party, RemovalRequest, SupportCommand,
+    Actor, Attribution, History, HistoryQuery, Inventory, InventoryKind, Party, RemovalRequest,
+    SupportCommand,
 };
 use mailstore::{AccountId, Refusal, Rejection, Reply, StoreError};
 
@@ -108,6 +109,14 @@ impl PasswordResets for AccountRouter {
     async fn check_reset(&self, account: &AccountSelector, secret: &SecretChange) -> Result<(), StoreError> {
         let account = self.select(account).await?;
         self.derive(account, SecretOwner::Reset(account), secret).await.map(drop)
+    }
+}
+
+#[async_trait]
+impl DownloadRecords for AccountRouter {
+    async fn record_download(&self, account: AccountId, by: Attribution) -> Result<(), StoreError> {
+        let router = self.clone().attributed_to(by);
+        router.propose_support(account, SupportCommand::RecordDownload).await.map(drop)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Tells owners of a new app password or forward that was set up with their login, because that may be stolen.
+//! Tells owners of a new app password, forward or download that was made with their login, because that may be stolen.
 
 mod french;
 
@@ -10,7 +10,7 @@ use mailstore::command::{AccountCommand, Command};
 use mailstore::forwarding::ForwardingCommand;
 use mailstore::login::LoginChange;
 use mailstore::script::TrackingKey;
-use mailstore::support::{Attribution, NoticeStyle, Party};
+use mailstore::support::{Attribution, NoticeStyle, Party, SupportCommand};
 use mailstore::target::BoundTargets;
 use mailstore::{AccountId, RequestId, StoreError};
 
@@ -31,6 +31,17 @@ enum Access<'a> {
     AppPassword(&'a str),
     /// A forward to these addresses.
     Forward(String),
+    /// A download of all mail.
+    Download,
+}
+
+impl Access<'_> {
+    fn outlives_password(&self) -> bool {
+        match self {
+            Self::AppPassword(_) | Self::Forward(_) => true,
+            Self::Download => false,
+        }
+    }
 }
 
 impl AccessNotice {
@@ -51,6 +62,7 @@ impl AccessNotice {
             AccountCommand::Forwarding(ForwardingCommand::ChangeForward { change, .. }) => {
                 forwarded(&change.added)?
             }
+            AccountCommand::Support(SupportCommand::RecordDownload) => Access::Download,
             _ => return None,
         };
         let client = Some(actor.address.as_str()).filter(|address| !address.is_empty());
@@ -75,11 +87,15 @@ impl AccessNotice {
             Access::Forward(targets) => {
                 ("Your mail is now forwarded", format!("A forward of your mail to {targets} was set up"))
             }
+            Access::Download => {
+                ("Your mail is being downloaded", "A download of all your mail was started".to_owned())
+            }
         };
+        let lasting = if access.outlives_password() { ", and a new password does not end this" } else { "" };
         let origin = client.map(|address| format!(", from the IP address {address}"));
         let text = format!(
-            "{change}{}.\n\nIf that was you, there is nothing to do.\n\nOtherwise somebody else can use your account, and a new password \
-             does not end this. Open the page of your account and choose \"Somebody is using my account\", or ask your help desk to \
+            "{change}{}.\n\nIf that was you, there is nothing to do.\n\nOtherwise somebody else can use your account{lasting}. \
+             Open the page of your account and choose \"Somebody is using my account\", or ask your help desk to \
              secure it.",
             origin.unwrap_or_default()
         );
@@ -93,7 +109,7 @@ fn forwarded(targets: &BoundTargets) -> Option<Access<'static>> {
     (!addresses.is_empty()).then(|| Access::Forward(addresses.join(", ")))
 }
 
-/// Stores the notices of new app passwords and forwards.
+/// Stores the notices of new app passwords, forwards and downloads.
 pub struct AccessNotices(pub(crate) OwnerNotifier);
 
 impl AccessNotices {

@@ -191,6 +191,12 @@ impl Node {
         self.emails.loads()
     }
 
+    /// Returns the pace at which users' downloads read mail.
+    #[must_use]
+    pub fn download_pace(&self) -> throttle::DiskPace {
+        self.store.content_store().pacer().pace(throttle::DiskJob::Download)
+    }
+
     /// Returns the requests that have waited long for reads and searches of messages.
     #[must_use]
     pub fn read_waits(&self) -> &replicas::PoolWaits {

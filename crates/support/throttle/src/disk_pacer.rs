@@ -37,6 +37,8 @@ pub enum DiskJob {
     Backup,
     /// Compaction, and re-encryption with a new key.
     Compaction,
+    /// Users' downloads of all their mail.
+    Download,
     /// The daily expiry, and the correction of dates that a wrong clock has given.
     Expiry,
     /// Full-text indexing, and the filling of pages of summaries.
@@ -55,9 +57,10 @@ pub enum DiskJob {
 
 impl DiskJob {
     /// Every job.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Backup,
         Self::Compaction,
+        Self::Download,
         Self::Expiry,
         Self::Indexing,
         Self::LeaderScan,
@@ -73,6 +76,7 @@ impl DiskJob {
         match self {
             Self::Backup => "backup",
             Self::Compaction => "compaction",
+            Self::Download => "download",
             Self::Expiry => "expiry",
             Self::Indexing => "indexing",
             Self::LeaderScan => "leader_scan",

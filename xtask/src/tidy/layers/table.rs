@@ -243,7 +243,7 @@ pub const TABLE: &[Row] = &[
             "trace-context",
         ],
     ),
-    row(3, "admin-access", &["audit", "mailstore", "topology"]),
+    row(3, "admin-access", &["audit", "mailstore", "throttle", "topology"]),
     row(
         4,
         "admin-http",
@@ -251,6 +251,8 @@ pub const TABLE: &[Row] = &[
             "admin-access",
             "audit",
             "http-server",
+            "import",
+            "log-lines",
             "listener",
             "logins",
             "mailstore",

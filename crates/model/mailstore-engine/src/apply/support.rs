@@ -51,6 +51,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &SupportCommand) -> Result<
             profile.credentials_version = profile.credentials_version.max(*credentials_version);
             profile.safeguards.access_changed = profile.safeguards.access_changed.max(*access_changed);
         }
+        SupportCommand::RecordDownload => work.check_not_removed()?,
         // The history sees every command.
         SupportCommand::PruneHistory => submissions::prune(work)?,
     }

@@ -31,6 +31,7 @@ oneofs! {
         PruneHistory => PruneHistory,
         RestoreSecured(time) => RestoreSecured(time),
         EndSessions => EndSessions,
+        RecordDownload => RecordDownload,
         RestoreAccess => RestoreAccess(RestoreAccess { credentials_version, access_changed }),
     };
     UndeleteCommand => deleted_change::Kind in DeletedChange.kind, "undelete command" {

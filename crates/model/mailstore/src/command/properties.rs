@@ -199,6 +199,7 @@ fn of_support(command: &SupportCommand) -> Properties {
         SupportCommand::SetSendingLimit(_) | SupportCommand::RestoreSecured(_) => {
             Properties { is_for_logins: true, ..PLAIN }
         }
+        SupportCommand::RecordDownload => Properties { feature_level: 17, ..PLAIN },
         SupportCommand::RestoreAccess { .. }
         | SupportCommand::EndSessions
         | SupportCommand::ReportSendingLimit

@@ -184,3 +184,10 @@ pub trait PasswordResets: Send + Sync {
     /// Fails with [`Refusal::SamePassword`](crate::Refusal::SamePassword) if `secret` is the account's current password.
     async fn check_reset(&self, account: &AccountSelector, secret: &SecretChange) -> Result<(), StoreError>;
 }
+
+/// Leaves the traces of a download, because the login that asks for it may be stolen.
+#[async_trait::async_trait]
+pub trait DownloadRecords: Send + Sync {
+    /// Adds an item to the account's history, and a notice to its INBOX.
+    async fn record_download(&self, account: AccountId, by: Attribution) -> Result<(), StoreError>;
+}

@@ -98,6 +98,7 @@ fn of_account(work: &Workspace<'_>, command: &AccountCommand) -> Option<Item> {
         | Support(SupportCommand::SwitchProtocols { switch, .. }) => of_switch(*switch),
         Support(SupportCommand::Secure { .. }) => Kind::Secured.into(),
         Support(SupportCommand::EndSessions) => account("sessions ended"),
+        Support(SupportCommand::RecordDownload) => account("download of all mail started"),
         Support(SupportCommand::SetSendingLimit(_)) => account("sending limit changed"),
         Support(SupportCommand::ReportSendingLimit) => item(Kind::SendingLimit, "reached"),
         _ => return None,
