@@ -97,6 +97,14 @@ impl CheckedLoad {
         load
     }
 
+    /// As [`begin`](Self::begin), for a standalone server without a backup, which skips UIDs after a start.
+    #[must_use]
+    pub fn begin_standalone(server: &Access, connections: usize) -> Self {
+        let mut load = Self::begin(std::slice::from_ref(server), connections);
+        load.checker.allow_skipped_uids();
+        load
+    }
+
     /// Returns a number derived from the seed, for example to time a crash.
     pub fn choose(&mut self, range: Range<u64>) -> u64 {
         self.random.random_range(range)

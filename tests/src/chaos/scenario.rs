@@ -48,6 +48,7 @@ impl ScenarioRunner {
         let context = WorkerContext { accounts: &accounts, proxies: &proxies, journal: &journal };
         let [mut first, mut second] = [0, 1].map(|number| Worker::new(number, self.scenarios, &context));
         let mut checker = Checker::new(Bounds::lenient());
+        checker.allow_skipped_uids();
         let made = prepare(&mut first, &mut second);
         assert!(made.is_some(), "a connection was lost with no fault active");
         dump(&accounts, &proxies, &journal);

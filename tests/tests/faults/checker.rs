@@ -10,7 +10,7 @@ use cluster_tests::stand_in::Target;
 fn verdict(change: &str) -> Option<String> {
     let target = Target::start();
     let access = target.access();
-    let mut load = CheckedLoad::begin(std::slice::from_ref(access), 2);
+    let mut load = CheckedLoad::begin_standalone(access, 2);
     load.during(40, || ());
     load.check();
     let mut client = Imap::login(access);

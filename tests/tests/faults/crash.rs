@@ -20,7 +20,7 @@ fn budget() -> Duration {
 /// Up to `bulk` extra log entries right before each crash trigger snapshots.
 fn crash_repeatedly(mut server: Server, bulk: u64) {
     let started = Instant::now();
-    let mut load = CheckedLoad::begin(std::slice::from_ref(server.access()), 4);
+    let mut load = CheckedLoad::begin_standalone(server.access(), 4);
     let mut crashes = 0;
     while crashes < CRASHES_MIN || started.elapsed() < budget() {
         let changes = load.choose(5..200);
@@ -54,7 +54,7 @@ fn nothing_acknowledged_is_lost_during_snapshots_and_log_compaction() {
 #[test]
 fn graceful_shutdown_keeps_acknowledged_changes() {
     let mut server = Server::start();
-    let mut load = CheckedLoad::begin(std::slice::from_ref(server.access()), 4);
+    let mut load = CheckedLoad::begin_standalone(server.access(), 4);
     let mut status = None;
     load.during(50, || status = server.stop());
     assert!(status.is_some_and(|status| status.success()), "{status:?}");

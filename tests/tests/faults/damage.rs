@@ -9,7 +9,7 @@ use cluster_tests::{Imap, Server, ServerOptions, bulk, mail};
 /// Returns a server that was killed under load, and the record of what it acknowledged.
 fn loaded(options: ServerOptions) -> (Server, CheckedLoad) {
     let mut server = Server::start_with(options);
-    let mut load = CheckedLoad::begin(std::slice::from_ref(server.access()), 4);
+    let mut load = CheckedLoad::begin_standalone(server.access(), 4);
     load.during(150, || server.kill());
     (server, load)
 }
@@ -62,7 +62,7 @@ fn deleted_tables_are_rebuilt() {
 #[test]
 fn deleted_tables_are_rebuilt_from_snapshots() {
     let mut server = Server::start_with(small_files());
-    let mut load = CheckedLoad::begin(std::slice::from_ref(server.access()), 4);
+    let mut load = CheckedLoad::begin_standalone(server.access(), 4);
     let access = server.access().clone();
     load.during(100, || {
         bulk::fill_log(&access, 40);

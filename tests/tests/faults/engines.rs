@@ -34,7 +34,7 @@ fn encrypted(options: ServerOptions, scratch: &Scratch) -> ServerOptions {
 
 fn begin(options: ServerOptions) -> (Server, CheckedLoad) {
     let server = Server::start_with(options);
-    let load = CheckedLoad::begin(std::slice::from_ref(server.access()), 4);
+    let load = CheckedLoad::begin_standalone(server.access(), 4);
     (server, load)
 }
 

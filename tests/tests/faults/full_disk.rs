@@ -96,7 +96,7 @@ fn survives_another_program(engine: &str) {
         let disk = Disk::make(FileSystem::Ext4, 256);
         let mut server =
             Server::start_with(options_on(&disk).set("storage", "engine", &format!("{engine:?}")));
-        let mut load = CheckedLoad::begin(std::slice::from_ref(server.access()), 4);
+        let mut load = CheckedLoad::begin_standalone(server.access(), 4);
         load.during(30, || {
             let filler = disk.fill_up_to(0);
             wait::pass(Duration::from_secs(2));

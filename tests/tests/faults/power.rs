@@ -13,7 +13,7 @@ fn cut_power_repeatedly(kind: FileSystem) {
         .set("storage", "wal_segment_bytes", "\"4MiB\"")
         .set("storage", "blob_segment_bytes", "\"8MiB\"");
     let mut server = Server::start_with(options);
-    let mut load = CheckedLoad::begin(std::slice::from_ref(server.access()), 4);
+    let mut load = CheckedLoad::begin_standalone(server.access(), 4);
     for _ in 0..3 {
         let changes = load.choose(5..150);
         load.during(changes, || {

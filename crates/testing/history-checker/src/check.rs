@@ -15,6 +15,7 @@ use crate::report::{Bounds, Findings, Report};
 #[derive(Debug, Default)]
 pub struct Checker {
     bounds: Bounds,
+    may_skip_uids: bool,
     carry: CarriedState,
     replay: Replay,
 }
@@ -26,6 +27,7 @@ pub struct CheckInput<'a> {
     /// The state before this round.
     pub carry: &'a CarriedState,
     pub bounds: &'a Bounds,
+    pub may_skip_uids: bool,
 }
 
 impl Checker {
@@ -33,6 +35,11 @@ impl Checker {
     #[must_use]
     pub fn new(bounds: Bounds) -> Self {
         Self { bounds, ..Self::default() }
+    }
+
+    /// Accepts the UIDs that a standalone server without a backup skips after a start. No other server may skip any.
+    pub fn allow_skipped_uids(&mut self) {
+        self.may_skip_uids = true;
     }
 
     /// Checks a round. The records may be in any order.
@@ -43,7 +50,13 @@ impl Checker {
         order.sort_by_key(|at| records.get(*at).map(|record| (record.t_invoke, record.session)));
         let sorted: Vec<Record> = order.iter().filter_map(|at| records.get(*at).cloned()).collect();
         let facts = self.replay.round(&sorted, &self.carry, &mut findings);
-        let round = CheckInput { records: &sorted, facts: &facts, carry: &self.carry, bounds: &self.bounds };
+        let round = CheckInput {
+            records: &sorted,
+            facts: &facts,
+            carry: &self.carry,
+            bounds: &self.bounds,
+            may_skip_uids: self.may_skip_uids,
+        };
         let next = invariants::check(&round, &mut self.replay.accounts, &mut findings, &mut report);
         self.carry = next;
         report.undecided = findings.undecided;

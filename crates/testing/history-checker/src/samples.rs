@@ -10,6 +10,7 @@ use crate::{Checker, Content};
 #[derive(Debug)]
 pub struct Sample {
     pub records: Vec<Record>,
+    pub is_standalone: bool,
     process: String,
     account: String,
     session: u32,
@@ -18,7 +19,14 @@ pub struct Sample {
 
 impl Default for Sample {
     fn default() -> Self {
-        Self { records: Vec::new(), process: "w1".to_owned(), account: "a".to_owned(), session: 1, now: 0 }
+        Self {
+            records: Vec::new(),
+            is_standalone: false,
+            process: "w1".to_owned(),
+            account: "a".to_owned(),
+            session: 1,
+            now: 0,
+        }
     }
 }
 
@@ -168,6 +176,9 @@ impl Sample {
             unknown_percent_max: 100,
             fault_commands_min: 0,
         });
+        if self.is_standalone {
+            checker.allow_skipped_uids();
+        }
         let report = checker.round(&self.records);
         let mut found: Vec<u8> = report.violations.iter().map(|violation| violation.invariant).collect();
         found.dedup();

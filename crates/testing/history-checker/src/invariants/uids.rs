@@ -132,10 +132,13 @@ fn bounded(round: &CheckInput<'_>, mailbox: Mailbox, (next, record): (u64, usize
         .iter()
         .filter(|open| open.sources.iter().any(|source| source.mailbox.account == mailbox.account));
     let open: usize = open.map(|open| open.sources.len()).sum();
-    // After a start, a standalone server skips UIDs, but only up to a message that it adds.
-    let known = given.iter().copied().chain(facts.seen.iter().map(|seen| seen.key));
-    let highest = known.filter(|key| key.mailbox == mailbox).map(|key| u64::from(key.uid)).max();
-    let explained = (begin + given.len() as u64).max(highest.map_or(0, |uid| uid + 1));
+    let mut explained = begin + given.len() as u64;
+    if round.may_skip_uids {
+        // The server skips only up to a message that it adds.
+        let known = given.iter().copied().chain(facts.seen.iter().map(|seen| seen.key));
+        let highest = known.filter(|key| key.mailbox == mailbox).map(|key| u64::from(key.uid)).max();
+        explained = explained.max(highest.map_or(0, |uid| uid + 1));
+    }
     let most = explained + (unnamed + open) as u64;
     if next > most {
         findings.add(
@@ -310,6 +313,20 @@ mod tests {
         assert_eq!(sample.verdict(), NONE);
         status(&mut sample, "INBOX", "UIDVALIDITY 1 UIDNEXT 2");
         assert_eq!(sample.verdict(), [4]);
+    }
+
+    #[test]
+    fn only_a_standalone_server_skips_uids_and_only_up_to_a_message() {
+        for (next, of_standalone) in [(501, &[][..]), (502, &[4])] {
+            let mut sample = Sample::default();
+            sample.append("INBOX", "a-1", 1, 500);
+            sample.dump("INBOX", 1, &[(500, "", "a-1")]);
+            sample.client(crate::record::DUMP);
+            status(&mut sample, "INBOX", &format!("UIDVALIDITY 1 UIDNEXT {next}"));
+            assert_eq!(sample.verdict(), [4]);
+            sample.is_standalone = true;
+            assert_eq!(sample.verdict(), of_standalone);
+        }
     }
 
     #[test]
