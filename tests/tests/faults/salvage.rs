@@ -9,6 +9,26 @@ use cluster_tests::{Imap, Program, Scratch, Server, ServerOptions, binary, bulk,
 
 const MARK: &str = "Salvaged number";
 
+/// A library for `LD_PRELOAD` that fails each read of the byte `BAD_OFFSET` in the file `BAD_FILE`, as a bad sector does.
+const BAD_SECTOR: &str = r#"
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+ssize_t pread64(int file, void *buffer, size_t length, off_t offset) {
+    struct stat bad, own;
+    off_t at = atoll(getenv("BAD_OFFSET"));
+    if (offset <= at && at < offset + (off_t)length && !stat(getenv("BAD_FILE"), &bad) && !fstat(file, &own)
+        && bad.st_dev == own.st_dev && bad.st_ino == own.st_ino) {
+        errno = EIO;
+        return -1;
+    }
+    return syscall(SYS_pread64, file, buffer, length, offset);
+}
+"#;
+
 /// A stopped server with snapshots and later entries in its log, and the messages that it has.
 struct Site {
     server: Server,
@@ -72,8 +92,30 @@ impl Site {
     }
 
     fn salvage(&self) -> Salvaged {
+        self.salvage_with(Program::new(binary::path()))
+    }
+
+    fn salvage_with_bad_sector(&self, file: &Path, at: usize) -> Salvaged {
+        let library = self.scratch.join("bad_sector.so");
+        if !library.exists() {
+            let compiler = Program::new("cc").arguments(["-shared", "-fPIC", "-x", "c", "-", "-o"]);
+            compiler.arguments([&library]).input(BAD_SECTOR).succeed();
+        }
+        let program = Program::new(binary::path())
+            .variable("LD_PRELOAD", library)
+            .variable("BAD_FILE", file)
+            .variable("BAD_OFFSET", at.to_string());
+        let salvaged = self.salvage_with(program);
+        assert!(salvaged.output.contains("the disk failed to read 4096 bytes"), "{}", salvaged.output);
+        salvaged
+    }
+
+    fn salvage_with(&self, program: Program) -> Salvaged {
         let out = self.scratch.join("out");
-        let ended = self.server.administer(&["salvage", "--to", &out.to_string_lossy()], "");
+        let config = self.server.config_path();
+        let ended = program
+            .arguments(["--config", &config.to_string_lossy(), "salvage", "--to", &out.to_string_lossy()])
+            .run();
         let written =
             files(&out).into_iter().map(|file| without_carriage_returns(fs::read(file).expect("readable")));
         let written: BTreeSet<_> = written.filter(|message| find(message, MARK).is_some()).collect();
@@ -159,6 +201,13 @@ fn tables_replace_a_damaged_entry() {
     site.server.admin_ok(&["repair", "--apply", "keep-prefix"]);
     let salvaged = site.salvage();
     assert_eq!(salvaged.lacking, 0, "{}", salvaged.output);
+    // Only the tables have the entries that were cut.
+    let (tables, aside) = (site.server.data().join("tables"), site.server.data().join("aside"));
+    fs::rename(&tables, &aside).expect("moved");
+    let salvaged = site.salvage();
+    assert_eq!((salvaged.code, salvaged.lacking), (Some(65), 2), "{}", salvaged.output);
+    assert!(salvaged.output.contains("are in neither the snapshot nor the log"), "{}", salvaged.output);
+    fs::rename(aside, tables).expect("moved");
     // A change of engine must wait until a snapshot has those entries.
     site.server.reconfigure(|options| options.set("storage", "engine", "\"sled\""));
     for is_kept in [true, false] {
@@ -167,6 +216,21 @@ fn tables_replace_a_damaged_entry() {
         assert_eq!(Imap::login(site.server.access()).count("INBOX"), 10);
         site.server.stop();
     }
+}
+
+#[test]
+fn bad_sector_in_the_log_costs_no_more_than_corruption() {
+    let site = Site::new("fjall", false, 40);
+    let segment = site.last_file("log", ".wal");
+    let entry = find(&fs::read(&segment).expect("readable"), "UnmistakableName").expect("the entry");
+    for (file, at) in [(segment.clone(), 0), (segment.clone(), entry), (site.last_file("log", "synced"), 0)] {
+        let Salvaged { code, output, lacking } = site.salvage_with_bad_sector(&file, at);
+        assert_eq!(lacking, 0, "{output}");
+        assert!(code == Some(0) || (code == Some(65) && output.contains("may ")), "{output}");
+    }
+    site.remove_tables();
+    let salvaged = site.salvage_with_bad_sector(&segment, entry);
+    assert!(salvaged.code == Some(65) && salvaged.lacking <= 5, "{}", salvaged.output);
 }
 
 #[test]

@@ -43,7 +43,7 @@ const INCOMPLETE: &str = "incomplete-";
 pub fn run(arguments: &SettingsArguments, salvage: &SalvageArguments, build: &Build) -> Result<(), Failure> {
     let configured = commands::load(arguments, None)?;
     let settings = without_snapshots_or_reserve(last_node::alone(configured.clone()));
-    let data = DataDir::existing(&settings)?;
+    let data = DataDir::for_salvage(&settings)?;
     let mut missing = completeness::missing_parts(data.path());
     // A salvage can build tables of its own.
     missing.retain(|part| *part != completeness::MissingPart::Mount("tables"));
@@ -62,6 +62,9 @@ pub fn run(arguments: &SettingsArguments, salvage: &SalvageArguments, build: &Bu
         drop(runtime);
         summary
     });
+    for (file, bytes) in data.unreadable() {
+        host::output::print_error(&format!("damage: {file}: the disk failed to read {bytes} bytes"));
+    }
     drop(lock);
     let removed = fs::remove_dir_all(&scratch).or_exit(Exit::Io, scratch.display());
     summary?.finish()?;

@@ -24,7 +24,7 @@ use wal::{Log, RepairPlan, Wal, WalOptions};
 use super::clients::Clients;
 use super::static_topology::node_name;
 use super::storage::Storage;
-use super::tables::AHEAD_FILE;
+use super::tables::{AHEAD_FILE, read_ahead};
 use super::{ProcessContext, last_node};
 use crate::options::storage as options;
 
@@ -61,6 +61,8 @@ struct Remains {
     is_snapshot_intact: bool,
     /// Whether the log begins with the group's first entry.
     has_whole_log: bool,
+    /// The entries that a repair has cut from the log because the tables had them.
+    cut: Option<LogGap>,
 }
 
 /// Returns the placement of the node in `data`, after removing its corrupt small files from the `view`.
@@ -100,10 +102,7 @@ pub fn start<'a>(
     findings: &'a mut Findings,
 ) -> LocalBoxFuture<'a, Result<Storage, Failure>> {
     Box::pin(async move {
-        let missing = missing_parts(tables.data().path());
-        let lacks_files = missing.contains(&MissingPart::Log) || missing.contains(&MissingPart::Watermark);
-        let was_cut = tables.data().path().join(AHEAD_FILE).exists();
-        let damaged = examine(context, &placement, lacks_files || was_cut, &mut findings.damage)?;
+        let damaged = examine(context, &placement, tables.data(), &mut findings.damage)?;
         let clients = Clients::new(&context.settings, None)?;
         let storage = Storage::open_with(context, &clients, placement, true).await?;
         for remains in damaged {
@@ -136,7 +135,7 @@ pub fn start<'a>(
 fn examine(
     context: &ProcessContext,
     placement: &Placement,
-    may_be_short: bool,
+    data: &DataDir,
     damage: &mut Vec<String>,
 ) -> Result<Vec<Remains>, Failure> {
     let disk = context.data.disk();
@@ -144,7 +143,14 @@ fn examine(
     disk.create_dir_all(&disk_path("log")).or_exit(Exit::Io, "log")?;
     let plan =
         RepairPlan::prepare(Arc::clone(&disk), disk_path("log"), options.clone()).or_exit(Exit::Io, "log")?;
-    let is_log_suspect = may_be_short || plan.is_some();
+    let missing = missing_parts(data.path());
+    let lacks_files = missing.contains(&MissingPart::Log) || missing.contains(&MissingPart::Watermark);
+    let ahead = read_ahead(data.path()).inspect_err(|error| damage.push(format!("{AHEAD_FILE}: {error}")));
+    // Bad sectors in a log that seems intact may have held its last batch.
+    let has_bad_sectors = data.unreadable().iter().any(|(file, _)| file.parent() == disk_path("log"));
+    let is_end_unknown = ahead.is_err() || (has_bad_sectors && plan.is_none());
+    let ahead = ahead.unwrap_or_default();
+    let is_log_suspect = lacks_files || is_end_unknown || !ahead.is_empty() || plan.is_some();
     let mut losses = BTreeMap::new();
     if let Some(plan) = plan {
         damage.extend(plan.report().damages.iter().map(|damage| format!("log: {damage}")));
@@ -161,10 +167,15 @@ fn examine(
         }
         if is_log_suspect || verified.is_err() {
             let state = log.group(wal::GroupId(replica.0)).state().or_exit(Exit::Io, "log")?;
+            let mut loss = losses.remove(&replica).unwrap_or_default();
+            loss.may_lack_end |= is_end_unknown;
+            let log_end = state.last.as_ref().map_or(0, |last| last.index.0 + 1);
+            let reached = ahead.iter().filter(|(other, _)| *other == replica).map(|(_, end)| *end).max();
             damaged.push(Remains {
                 group,
                 replica,
-                log: losses.remove(&replica).unwrap_or_default(),
+                log: loss,
+                cut: reached.filter(|end| *end > log_end).map(|end| LogGap { first: log_end, last: end - 1 }),
                 is_snapshot_intact: verified.is_ok(),
                 has_whole_log: state.purged.is_none() && state.last.is_some() && !is_log_suspect,
             });
@@ -181,7 +192,7 @@ fn fill_tables(
     tables: &mut TablesCopy,
     damage: &mut Vec<String>,
 ) -> Result<GroupLoss, consensus::Error> {
-    let Remains { group, replica, log, is_snapshot_intact, has_whole_log } = remains;
+    let Remains { group, replica, log, is_snapshot_intact, has_whole_log, cut } = remains;
     let disk = context.data.disk();
     let engine = &*storage.tables.engine;
     let mut end = rescue::snapshot_end(&disk, context.formats.clone(), replica)?;
@@ -202,7 +213,7 @@ fn fill_tables(
             accounts.extend(unreadable.iter().filter_map(consensus::account_of));
         }
     }
-    let gaps = log.gaps.into_iter().filter(|gap| gap.last >= end);
+    let gaps = log.gaps.into_iter().chain(cut).filter(|gap| gap.last >= end);
     Ok(GroupLoss {
         gaps: gaps.map(|gap| LogGap { first: gap.first.max(end), ..gap }).collect(),
         may_lack_end: log.may_lack_end,

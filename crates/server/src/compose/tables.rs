@@ -109,7 +109,7 @@ pub fn record_ahead(data: &Path, ends: &[(ReplicaId, u64)]) -> io::Result<()> {
     host::durable_file::replace(&data.join(AHEAD_FILE), lines.concat().as_bytes())
 }
 
-fn read_ahead(data: &Path) -> io::Result<Vec<(ReplicaId, u64)>> {
+pub(super) fn read_ahead(data: &Path) -> io::Result<Vec<(ReplicaId, u64)>> {
     let text = match fs::read_to_string(data.join(AHEAD_FILE)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
         text => text?,

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use disk::{Disk, DiskPath, OverlayDisk, RealDisk};
+use disk::{Disk, DiskPath, OverlayDisk, RealDisk, TolerantDisk};
 use host::exit::{Exit, Failure, OrExit};
 use log_lines::with_causes;
 use settings::Settings;
@@ -31,6 +31,14 @@ pub struct DataDir {
     /// The disk that the engines write to; it encrypts if that is enabled.
     disk: Arc<dyn Disk>,
     encryption: Option<Encryption>,
+    /// The layer below the encryption, in a directory that was opened for a salvage.
+    tolerant: Option<Arc<TolerantDisk>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum BadSectors {
+    Fail,
+    ReadAsZeros,
 }
 
 impl DataDir {
@@ -40,14 +48,20 @@ impl DataDir {
     ///
     /// Fails if another process holds the lock, the directory cannot be created, or it is encrypted with other keys.
     pub fn open(settings: &Settings) -> Result<Self, Failure> {
-        Self::open_as(settings, Opener::Server)
+        Self::open_as(settings, Opener::Server, BadSectors::Fail)
     }
 
-    fn open_as(settings: &Settings, opener: Opener) -> Result<Self, Failure> {
+    fn open_as(settings: &Settings, opener: Opener, bad_sectors: BadSectors) -> Result<Self, Failure> {
         let named = &settings.server.data_dir;
         let path = std::path::absolute(named).or_exit(Exit::CannotCreate, named.display())?;
         let disk = RealDisk::open(&path).map_err(|error| open_failure(&path, &error))?;
-        let disk: Arc<dyn Disk> = Arc::new(disk);
+        let mut disk: Arc<dyn Disk> = Arc::new(disk);
+        let mut tolerant = None;
+        if bad_sectors == BadSectors::ReadAsZeros {
+            let layer = Arc::new(TolerantDisk::new(disk));
+            tolerant = Some(Arc::clone(&layer));
+            disk = layer;
+        }
         let encryption = Encryption::open(&path, &disk, settings, opener)?;
         Ok(Self {
             path,
@@ -56,6 +70,7 @@ impl DataDir {
                 None => disk,
             },
             encryption,
+            tolerant,
         })
     }
 
@@ -65,10 +80,29 @@ impl DataDir {
     ///
     /// As [`DataDir::open`], and if no server has used the directory.
     pub fn existing(settings: &Settings) -> Result<Self, Failure> {
+        Self::existing_with(settings, BadSectors::Fail)
+    }
+
+    /// As [`DataDir::existing`], but bad sectors read as zeros. Only for a tool that changes nothing, because a failure may be temporary.
+    ///
+    /// # Errors
+    ///
+    /// As [`DataDir::existing`].
+    pub fn for_salvage(settings: &Settings) -> Result<Self, Failure> {
+        Self::existing_with(settings, BadSectors::ReadAsZeros)
+    }
+
+    /// Returns each file in which a salvage has met bad sectors so far, with the bytes that they cover.
+    #[must_use]
+    pub fn unreadable(&self) -> Vec<(DiskPath, usize)> {
+        self.tolerant.as_ref().map(|disk| disk.unreadable()).unwrap_or_default()
+    }
+
+    fn existing_with(settings: &Settings, bad_sectors: BadSectors) -> Result<Self, Failure> {
         let named = &settings.server.data_dir;
         let path = std::path::absolute(named).or_exit(Exit::CannotCreate, named.display())?;
         if path.join(LOCK_FILE).exists() || path.join("log/synced").exists() {
-            return Self::open_as(settings, Opener::Tool);
+            return Self::open_as(settings, Opener::Tool, bad_sectors);
         }
         let failure = Failure::new(Exit::Data, format!("{}: no data directory found", path.display()));
         Err(failure
@@ -108,7 +142,12 @@ impl DataDir {
     /// Returns a read-only view for the storage components: their disk writes stay in memory, and any other files go to
     /// `scratch`.
     pub fn read_only_view(&self, scratch: PathBuf) -> Self {
-        Self { path: scratch, disk: Arc::new(OverlayDisk::new(self.disk())), encryption: None }
+        Self {
+            path: scratch,
+            disk: Arc::new(OverlayDisk::new(self.disk())),
+            encryption: None,
+            tolerant: self.tolerant.clone(),
+        }
     }
 
     /// Returns a check that the directory still exists.
