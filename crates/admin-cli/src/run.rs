@@ -78,6 +78,7 @@ async fn dispatch(
     let format = command.common().output;
     let service = services.administration;
     let cluster = services.cluster;
+    cluster::check_partial_change(command, cluster).await?;
     match command {
         AdminCommand::Account(family) => account::run(&family.command, format, service, console).await?,
         AdminCommand::Alias(family) => alias::run(&family.command, format, service, console).await?,

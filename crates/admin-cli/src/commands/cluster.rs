@@ -10,8 +10,11 @@ use rpc::CertificateView;
 use serde_json::json;
 use topology::{Command, FeatureLevel, NodeState, Topology};
 
+use super::account::AccountCommand;
 use super::doctor;
 use super::layout::plan::split_value;
+use super::quota::QuotaCommand;
+use crate::arguments::AdminCommand;
 use crate::arguments::size::human;
 use crate::cluster_service::ClusterService;
 use crate::console::Console;
@@ -45,6 +48,32 @@ const MEMBER_COLUMNS: [Column; 9] = [
     ("REPLICAS", Align::Right),
     ("LEADS", Align::Right),
 ];
+
+/// Refuses a change of some limits or login rules below the floor, where a server may ignore which ones are to be kept.
+pub(crate) async fn check_partial_change(
+    command: &AdminCommand,
+    service: &dyn ClusterService,
+) -> Result<(), CliError> {
+    let is_partial = match command {
+        AdminCommand::Quota(family) => matches!(family.command, QuotaCommand::Set { .. }),
+        AdminCommand::Account(family) => matches!(family.command, AccountCommand::Allow(_)),
+        _ => false,
+    };
+    if !is_partial {
+        return Ok(());
+    }
+    let level = crate::snapshot::known(service).await?.feature_level;
+    if level >= FeatureLevel::FLOOR {
+        return Ok(());
+    }
+    let message = format!(
+        "nothing was changed: a server below feature level {} may reset the values that you leave out, and this one is at level {}; \
+         use the `facteur` of the server's version, or complete the upgrade",
+        FeatureLevel::FLOOR.0,
+        level.0
+    );
+    Err(CliError::Explained { message, exit: crate::Exit::Unavailable })
+}
 
 pub(crate) async fn run(
     command: &ClusterCommand,

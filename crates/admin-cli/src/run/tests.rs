@@ -281,6 +281,20 @@ async fn status_below_the_floor_names_the_node_until_it_is_declared_lost() {
     assert!(text.contains("at level 15, which is being raised\n"), "{text}");
 }
 
+#[tokio::test(start_paused = true)]
+async fn partial_changes_are_refused_below_the_floor() {
+    let (node, _session) = Node::with_demo().await;
+    let (router, cluster) = (node.world.router(), FakeCluster::held_back());
+    let demo = AccountSelector::Address(Address::parse(DEMO).expect("an address"));
+    let before = router.account_show(&demo).await.expect("the account");
+    for command in ["quota set @ --messages 5", "account allow @ --protocols imap"] {
+        let case = cases(&format!("$ {}", command.replace('@', DEMO))).remove(0);
+        let text = run_case(&case, services(&router, &cluster)).await;
+        assert!(text.contains("may reset the values that you leave out") && text.contains("69"), "{text}");
+    }
+    assert_eq!(router.account_show(&demo).await, Ok(before));
+}
+
 /// Every command that prompts for confirmation, the confirming answer, and the exit code without a terminal. A command
 /// whose arguments name the target proceeds, unless it is irreversible.
 const CONFIRMING_COMMANDS: [(&str, &str, Option<&str>); 15] = [
