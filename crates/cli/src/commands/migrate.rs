@@ -4,6 +4,7 @@ mod accounts;
 mod complete;
 mod omissions;
 mod room;
+mod selection;
 pub(super) mod show;
 
 use std::path::{Path, PathBuf};
@@ -36,6 +37,7 @@ use crate::arguments::{
 };
 use crate::commands;
 use accounts::{AccountList, password};
+use selection::Selection;
 use show::Reporter;
 
 /// Interval between progress updates.
@@ -56,6 +58,7 @@ struct Job {
     mail: Arc<dyn Storage>,
     cluster: Cluster,
     options: MoveOptions,
+    selection: Selection,
     /// Directory of the state files.
     state: PathBuf,
 }
@@ -134,6 +137,7 @@ pub fn import(settings: &SettingsArguments, arguments: &ImportArguments) -> Resu
             mail,
             cluster,
             options,
+            selection: Selection::of(&arguments.accounts),
         };
         job.run(list, &arguments.accounts).await
     })
@@ -164,11 +168,8 @@ pub fn export(settings: &SettingsArguments, arguments: &ExportArguments) -> Resu
         };
         let distinct = arguments.to.check_distinct(&list.accounts);
         distinct.or_exit(Exit::Usage, "--to")?;
-        // The size of the new messages alone is unknown, so that export is only stopped when it runs out of room.
-        if !options.only_new {
-            let planned = room::planned(&*mail, &list.accounts, &arguments.to, &options, &reserves).await;
-            reserves.check(&planned).or_exit(Exit::CannotCreate, "refusing to export")?;
-        }
+        let planned = room::planned(&*mail, &list.accounts, &arguments.to, &options, &reserves).await;
+        reserves.check(&planned).or_exit(Exit::CannotCreate, "refusing to export")?;
         let job = Job {
             direction: Direction::Export(reserves),
             state: state(&arguments.accounts, "facteur-export", &arguments.to),
@@ -176,6 +177,7 @@ pub fn export(settings: &SettingsArguments, arguments: &ExportArguments) -> Resu
             mail,
             cluster,
             options,
+            selection: Selection::of(&arguments.accounts),
         };
         job.run(list, &arguments.accounts).await
     })
@@ -323,6 +325,15 @@ impl Job {
         if !is_recorded {
             return self.copy(account, &info, progress, permits).await;
         }
+        let unfinished = selection::record_path(&self.state, info.account.id);
+        if info.account.marks.is_import_complete() == Some(false) && !self.selection.covers(&unfinished) {
+            let mut report = self.copy(account, &info, progress, permits).await?;
+            let reason =
+                "it has failed, and this one leaves out mail; `account cutover` still refuses the account";
+            report.record([Finding::notice("an earlier import", reason)]);
+            return Ok(report);
+        }
+        self.selection.record(&unfinished)?;
         let selector = AccountSelector::Id(info.account.id);
         let record = |is_complete| {
             self.mail.account_change_backend(&selector, BackendChange::RecordImport { is_complete })
@@ -330,10 +341,11 @@ impl Job {
         // Recorded first, so that `cutover` also refuses after an import that was killed.
         record(false).await?;
         let mut report = self.copy(account, &info, progress, permits).await?;
-        if report.has_all_mail()
-            && let Err(error) = record(true).await
-        {
-            report.record([Finding::failed("recording the import", &error)]);
+        if report.has_all_mail() {
+            match record(true).await {
+                Ok(()) => selection::forget(&unfinished)?,
+                Err(error) => report.record([Finding::failed("recording the import", &error)]),
+            }
         }
         Ok(report)
     }

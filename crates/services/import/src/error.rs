@@ -187,7 +187,7 @@ pub enum ImportError {
 
 impl ImportError {
     /// Returns a function that wraps an I/O error with `path`.
-    pub(crate) fn file(path: &Path) -> impl FnOnce(io::Error) -> Self {
+    pub fn file(path: &Path) -> impl FnOnce(io::Error) -> Self {
         let path = path.to_owned();
         move |source| Self::File { path, source }
     }

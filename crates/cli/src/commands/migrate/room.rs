@@ -7,8 +7,8 @@ use data_dir::disk_path;
 use data_dir::file_systems::FileSystem;
 use disk::DiskPath;
 use import::{AccountEntry, MailLocation, MoveOptions, NodeReserves, Storage};
-use mailstore::ports::AccountSelector;
-use mailstore::{MailboxId, StoreError};
+use mailstore::ports::{AccountSelector, ExportQuery};
+use mailstore::{MailboxId, StoreError, Uid, UidSet};
 use server::options::storage::Reserve;
 use settings::Settings;
 
@@ -42,13 +42,41 @@ pub(super) async fn export_bytes(
     let mailboxes =
         storage.mailbox_list(account).await?.entries.into_iter().filter_map(|entry| entry.mailbox);
     let overhead = if is_mbox { 0 } else { FILE_OVERHEAD_BYTES };
-    Ok(mailboxes
-        .filter(|mailbox| match options {
-            Some(options) => !mailbox.is_virtual && !options.excludes(mailbox.name.as_str()),
-            None => !mailbox.is_virtual || mailbox.id == MailboxId::DELETED,
-        })
-        .map(|mailbox| mailbox.size_bytes + u64::from(mailbox.messages) * overhead)
-        .sum())
+    let exported = mailboxes.filter(|mailbox| match options {
+        Some(options) => !mailbox.is_virtual && !options.excludes(mailbox.name.as_str()),
+        None => !mailbox.is_virtual || mailbox.id == MailboxId::DELETED,
+    });
+    let mut bytes = 0;
+    for mailbox in exported {
+        bytes += if options.is_some_and(|options| options.only_new) {
+            new_bytes(storage, account, mailbox.id, overhead).await?
+        } else {
+            mailbox.size_bytes + u64::from(mailbox.messages) * overhead
+        };
+    }
+    Ok(bytes)
+}
+
+/// Returns the size of a mailbox's messages that no import has brought, with `overhead` bytes for each.
+async fn new_bytes(
+    storage: &dyn Storage,
+    account: &AccountSelector,
+    mailbox: MailboxId,
+    overhead: u64,
+) -> Result<u64, StoreError> {
+    let mut bytes = 0;
+    let mut next = Some(Uid::MIN);
+    while let Some(first) = next {
+        let query = ExportQuery { mailbox, uids: UidSet::range(first, Uid::MAX), content_offset: None };
+        let page = storage.export_messages(account, query).await?;
+        next = page.last().and_then(|last| last.message.uid?.next());
+        bytes += page
+            .iter()
+            .filter(|found| !found.is_imported)
+            .map(|found| u64::from(found.size) + overhead)
+            .sum::<u64>();
+    }
+    Ok(bytes)
 }
 
 /// Returns the directory and the size of each export that goes to the node's file systems. An account that cannot be listed is left
