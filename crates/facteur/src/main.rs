@@ -10,9 +10,7 @@ use std::process::ExitCode;
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
-    if let Some(code) =
-        cli::run_if_extractor(|document, bytes_max| document_text::extract(document, bytes_max).ok())
-    {
+    if let Some(code) = cli::run_if_extractor(document_text::extract) {
         return code;
     }
     cli::run(cli::Build {

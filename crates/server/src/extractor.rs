@@ -1,9 +1,9 @@
 //! Extracts the text of a document in a child process, so that the document can exhaust only that process.
 //!
-//! The child is this program. It limits itself, writes [`READY`], and reads the document from its standard input. Then it writes a line with its
-//! CPU time in milliseconds, and the text. The limits bound resources; they are no sandbox.
+//! The child is this program. It limits itself, writes [`READY`], and reads the document from its standard input. Then it writes the text as it
+//! finds it, a line break, and its CPU time in milliseconds. So the first pages survive a limit that ends the child. The limits bound resources; they are no sandbox.
 
-use std::io::{self, Read, Write};
+use std::io::{self, BufWriter, ErrorKind, Read, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{ExitCode, ExitStatus, Stdio};
 use std::time::Duration;
@@ -12,13 +12,14 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use rustix::time::{ClockId, clock_gettime};
-use storage_node::{Extraction, ExtractorError, TextExtractor};
+use storage_node::{Extraction, ExtractorError, Omission, TextExtractor};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::Command;
 use tokio::time::{Instant, timeout};
 
-/// Returns the first bytes of a document's text, or `None` if it is unreadable. It may abort the process, or never return.
-pub type ExtractText = fn(document: &[u8], bytes_max: usize) -> Option<String>;
+/// Writes the first bytes of a document's text, without line breaks. The kind of an error says why text is missing. It may abort the
+/// process, or never return.
+pub type ExtractText = fn(document: Vec<u8>, bytes_max: usize, output: &mut dyn Write) -> io::Result<()>;
 
 /// The hidden subcommand of the child. Its argument is the maximum size of the text.
 const SUBCOMMAND: &str = "extract-text";
@@ -26,13 +27,20 @@ const SUBCOMMAND: &str = "extract-text";
 const PROGRAM: &str = "/proc/self/exe";
 /// Whatever ends the child before this output is not the document's fault.
 const READY: &[u8] = b"ready\n";
-/// Room in the output for what precedes the text.
-const HEAD_BYTES_MAX: usize = 64;
+/// Room in the output for what precedes and follows the text.
+const FRAME_BYTES_MAX: usize = 64;
+
+/// The child's exit codes. Any other, such as that of a panic, means a damaged document.
+const EXIT_COMPLETE: u8 = 0;
+const EXIT_DAMAGED: u8 = 1;
+const EXIT_TEXT_LIMIT: u8 = 2;
+const EXIT_LOCKED: u8 = 3;
+const EXIT_TRY_AGAIN: u8 = 4;
 
 const MIB: u64 = 1024 * 1024;
 /// The limit of a child's heap.
 const DATA_BYTES_MAX: u64 = 160 * MIB;
-/// The memory of one extraction: the child's heap and stack, and the parent's copy of the document.
+/// The memory of one extraction: the child's heap and stack, and the parent's copy of the document and of the message's text.
 pub(crate) const EXTRACTION_BYTES: u64 = DATA_BYTES_MAX + 32 * MIB;
 const CPU_TIME_MAX: Duration = Duration::from_secs(5);
 /// A child reaches its CPU limit first, unless the machine is overloaded or stalls.
@@ -71,7 +79,7 @@ async fn run_child(document: &[u8], bytes_max: usize) -> io::Result<(ExitStatus,
     let _ = stdin.write_all(document).await;
     drop(stdin);
     let mut output = Vec::new();
-    stdout.take((HEAD_BYTES_MAX + bytes_max) as u64).read_to_end(&mut output).await?;
+    stdout.take((FRAME_BYTES_MAX + bytes_max) as u64).read_to_end(&mut output).await?;
     Ok((child.wait().await?, output))
 }
 
@@ -79,16 +87,21 @@ async fn run_child(document: &[u8], bytes_max: usize) -> io::Result<(ExitStatus,
 fn extraction_of(status: ExitStatus, output: &[u8], elapsed: Duration) -> Result<Extraction, ExtractorError> {
     let output = output.strip_prefix(READY).ok_or(ExtractorError::Interrupted(status))?;
     let output = String::from_utf8_lossy(output);
-    let (milliseconds, text) = output.split_once('\n').unwrap_or_default();
-    let text = match status.signal().map(Signal::from_named_raw) {
-        None if status.success() => Ok(text.to_owned()),
-        None => Err("it is damaged or encrypted".to_owned()),
-        Some(Some(Signal::XCPU)) => Err("it needs too much CPU time".to_owned()),
-        Some(Some(Signal::ABORT | Signal::SEGV)) => Err("it needs too much memory".to_owned()),
+    let (text, milliseconds) = output.split_once('\n').unwrap_or((&output, ""));
+    let omission = match status.signal().map(Signal::from_named_raw) {
+        None => match status.code().and_then(|code| u8::try_from(code).ok()) {
+            Some(EXIT_COMPLETE) => None,
+            Some(EXIT_TEXT_LIMIT) => Some(Omission::TextLimit),
+            Some(EXIT_LOCKED) => Some(Omission::Locked),
+            Some(EXIT_TRY_AGAIN) => return Err(ExtractorError::Interrupted(status)),
+            _ => Some(Omission::Damaged),
+        },
+        Some(Some(Signal::XCPU)) => Some(Omission::Time),
+        Some(Some(Signal::ABORT | Signal::SEGV)) => Some(Omission::Memory),
         Some(_) => return Err(ExtractorError::Interrupted(status)),
     };
     let cpu_time = milliseconds.parse().map_or(elapsed.min(CPU_TIME_MAX), Duration::from_millis);
-    Ok(Extraction { text, cpu_time })
+    Ok(Extraction { text: text.to_owned(), omission, cpu_time })
 }
 
 /// Does the child's work, if this process was started as one.
@@ -104,17 +117,23 @@ pub fn run_if_extractor(extract: ExtractText) -> Option<ExitCode> {
 
 fn serve_parent(extract: ExtractText, bytes_max: usize) -> io::Result<ExitCode> {
     limit_resources()?;
-    let mut stdout = io::stdout().lock();
+    let mut stdout = BufWriter::new(io::stdout().lock());
     stdout.write_all(READY)?;
     stdout.flush()?;
     let mut document = Vec::new();
     io::stdin().read_to_end(&mut document)?;
     document.shrink_to_fit();
-    let text = extract(&document, bytes_max);
+    let result = extract(document, bytes_max, &mut stdout);
     let cpu_time = Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).unwrap_or_default();
-    write!(stdout, "{}\n{}", cpu_time.as_millis(), text.as_deref().unwrap_or_default())?;
+    write!(stdout, "\n{}", cpu_time.as_millis())?;
     stdout.flush()?;
-    Ok(if text.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(ExitCode::from(match result.map_err(|error| error.kind()) {
+        Ok(()) => EXIT_COMPLETE,
+        Err(ErrorKind::FileTooLarge) => EXIT_TEXT_LIMIT,
+        Err(ErrorKind::PermissionDenied) => EXIT_LOCKED,
+        Err(ErrorKind::ResourceBusy) => EXIT_TRY_AGAIN,
+        Err(_) => EXIT_DAMAGED,
+    }))
 }
 
 fn limit_resources() -> io::Result<()> {
@@ -145,20 +164,24 @@ mod tests {
         let exit = |code: i32| ExitStatus::from_raw(code << 8);
         let signal = |signal: Signal| ExitStatus::from_raw(signal.as_raw());
         for (status, output, expected) in [
-            (exit(0), "ready\n20\nan invoice", Some((Some("an invoice"), 20))),
-            (exit(1), "ready\n30\n", Some((None, 30))),
-            (exit(101), "ready\n", Some((None, 5000))),
-            (signal(Signal::ABORT), "ready\n", Some((None, 5000))),
-            (signal(Signal::SEGV), "ready\n", Some((None, 5000))),
-            (signal(Signal::XCPU), "ready\n", Some((None, 5000))),
-            (signal(Signal::KILL), "ready\n20\nan inv", None),
+            (exit(0), "ready\nan invoice\n20", Some(("an invoice", None, 20))),
+            (exit(1), "ready\n\n30", Some(("", Some(Omission::Damaged), 30))),
+            (exit(2), "ready\nan inv\n30", Some(("an inv", Some(Omission::TextLimit), 30))),
+            (exit(3), "ready\n\n30", Some(("", Some(Omission::Locked), 30))),
+            (exit(101), "ready\n", Some(("", Some(Omission::Damaged), 5000))),
+            (signal(Signal::ABORT), "ready\n", Some(("", Some(Omission::Memory), 5000))),
+            (signal(Signal::SEGV), "ready\n", Some(("", Some(Omission::Memory), 5000))),
+            (signal(Signal::XCPU), "ready\npage one", Some(("page one", Some(Omission::Time), 5000))),
+            (exit(4), "ready\n\n30", None),
+            (signal(Signal::KILL), "ready\nan inv", None),
             (signal(Signal::TERM), "ready\n", None),
             (signal(Signal::ABORT), "", None),
             (exit(127), "", None),
         ] {
             let extraction = extraction_of(status, output.as_bytes(), DEADLINE).ok();
-            let found =
-                extraction.as_ref().map(|found| (found.text.as_deref().ok(), found.cpu_time.as_millis()));
+            let found = extraction
+                .as_ref()
+                .map(|found| (found.text.as_str(), found.omission, found.cpu_time.as_millis()));
             assert_eq!(found, expected, "{status}");
         }
     }

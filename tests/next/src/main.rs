@@ -14,9 +14,7 @@ use prost::Message as _;
 use topology::FeatureLevel;
 
 fn main() -> ExitCode {
-    if let Some(code) =
-        cli::run_if_extractor(|document, bytes_max| document_text::extract(document, bytes_max).ok())
-    {
+    if let Some(code) = cli::run_if_extractor(document_text::extract) {
         return code;
     }
     cli::run(cli::Build {

@@ -5,7 +5,7 @@ use cluster_tests::jmap::Jmap;
 use cluster_tests::ports::free_address;
 use cluster_tests::{Imap, Program, Scratch, Server, ServerOptions, binary, lmtp, wait, watch};
 use serde_json::json;
-use testkit::documents::{self, pdf, zip};
+use testkit::documents::{self, docx, pdf, xlsx, zip};
 
 fn enabled() -> ServerOptions {
     ServerOptions::default().set("storage", "attachment_search", "true")
@@ -67,10 +67,15 @@ fn hostile_documents_cost_their_own_search_some_seconds_once() {
 
     assert_eq!(victim.end(&tag).expect("a response").found(), [5]);
     for reason in ["too much CPU time", "too much memory", "damaged"] {
-        wait::until(reason, || server.has_logged(&["an attachment is unreadable", reason]).then_some(()));
+        wait::until(reason, || {
+            server.has_logged(&["searches miss text of an attachment", reason]).then_some(())
+        });
     }
     assert_eq!(search(&mut victim, "BODY", "4711"), [5]);
-    assert_eq!(extractions(&server, "extracted") + extractions(&server, "unreadable"), 6.0);
+    assert_eq!(
+        ["extracted", "empty", "too_large", "unreadable"].map(|outcome| extractions(&server, outcome)),
+        [2.0, 1.0, 2.0, 1.0]
+    );
     assert_eq!(extractions(&server, "interrupted"), 0.0);
 }
 
@@ -79,14 +84,14 @@ fn words_are_found_in_every_format_with_and_without_the_index() {
     let address = free_address();
     let mut server = Server::start_with(enabled().set("jmap", "http", &format!("[\"{address}\"]")));
     let user = server.access().user.clone();
-    let office = |media_type, name, xml| documents::message("Document", media_type, &[zip(&[(name, xml)])]);
+    let office = |media_type, document| documents::message("Document", media_type, &[document]);
     let forwarded = b"Subject: Fwd\r\nContent-Type: message/rfc822\r\n\r\n".to_vec();
     let messages = [
         with_pdf(pdf("Facture réglée")),
-        office("application/octet-stream", "word/document.xml", "<p><t>Kündigung</t></p>"),
-        office("image/png", "xl/sharedStrings.xml", "<si><t>Итого</t></si>"),
-        office("text/plain", "ppt/slides/slide1.xml", "<p><t>Stratégie</t></p>"),
-        office("application/zip", "content.xml", "<p>Presupuesto año</p>"),
+        office("text/plain", docx("Kündigung")),
+        office("image/png", xlsx(r#"<row><c t="inlineStr"><is><t>Итого</t></is></c></row>"#)),
+        office("application/xml", "<name>Strat&#233;gie</name>".into()),
+        office("application/zip", zip(&[("content.xml", "<p>Presupuesto año</p>")])),
         [forwarded, with_pdf(pdf("Quittung"))].concat(),
     ];
     let words = ["facture RÉGLÉE", "kündigung", "итого", "stratégie", "año", "quittung"];
@@ -105,6 +110,11 @@ fn words_are_found_in_every_format_with_and_without_the_index() {
             let query = json!({ "filter": { "text": word }, "calculateTotal": true });
             assert_eq!(jmap.call("Email/query", query).expect("a result")["total"], 1, "{word}");
         }
+        let filter = json!({ "text": "réglée" });
+        let ids = jmap.call("Email/query", json!({ "filter": filter })).expect("a result")["ids"].take();
+        let snippets =
+            jmap.call("SearchSnippet/get", json!({ "filter": filter, "emailIds": ids })).expect("a result");
+        assert_eq!(snippets["list"][0]["preview"], "Facture <mark>réglée</mark>");
         // A saved search is the same on every replica, whatever its setting.
         let saved = if is_indexed { "BODY ung" } else { "BODY quittung" };
         client.ok(format!("SETMETADATA Saved (/private/vendor/facteur/search \"{saved}\")"));
@@ -122,6 +132,22 @@ fn words_are_found_in_every_format_with_and_without_the_index() {
         await_index(&server, &mut client);
         assert_eq!(search(&mut client, "BODY", "quittung"), expected);
     }
+}
+
+#[test]
+fn attachments_whose_text_is_missing_are_counted_by_cause() {
+    let server = Server::start_with(enabled());
+    let mut files = vec![
+        format!("early {}", "x".repeat(1 << 20)).into_bytes(),
+        zip(&[("META-INF/manifest.xml", "<manifest:encryption-data/>")]),
+    ];
+    files.extend(vec![pdf(""); 10]);
+    let mut client = in_inbox(&server, &server.access().user);
+    client.append_to_inbox(&documents::message("Files", "application/octet-stream", &files));
+    assert_eq!(search(&mut client, "BODY", "early"), [1]);
+    let counts =
+        ["extracted", "cut", "locked", "empty", "skipped"].map(|outcome| extractions(&server, outcome));
+    assert_eq!(counts, [0.0, 1.0, 1.0, 9.0, 1.0]);
 }
 
 #[test]

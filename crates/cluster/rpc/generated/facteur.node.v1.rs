@@ -2424,6 +2424,9 @@ pub struct EmailSelection {
     /// The summaries need only have the header fields that clients list.
     #[prost(bool, tag = "8")]
     pub accepts_slim: bool,
+    /// Search strings, for which the Emails get an excerpt.
+    #[prost(string, repeated, tag = "9")]
+    pub excerpt_terms: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EmailSnapshot {
@@ -2488,6 +2491,9 @@ pub struct Email {
     pub summary: ::prost::bytes::Bytes,
     #[prost(uint32, repeated, tag = "8")]
     pub part_sizes: ::prost::alloc::vec::Vec<u32>,
+    /// The text of its attachments around one of the selected terms.
+    #[prost(string, tag = "9")]
+    pub excerpt: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EmailCopy {

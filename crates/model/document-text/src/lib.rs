@@ -1,4 +1,4 @@
-//! Extracts the text of PDF, Office Open XML and OpenDocument files, for searches.
+//! Extracts the text of PDF, Microsoft Office and OpenDocument files, for searches.
 //!
 //! A small file can make [`extract`] exhaust memory, stack or time, so a server calls it only in a child process. For the same reason, only
 //! the binary depends on this crate. It knows nothing of mail, processes or storage.
@@ -6,41 +6,70 @@
 //! Extracts are stored. When the text of a document changes, raise `EXTRACT_VERSION` in the crate `search`.
 #![deny(missing_docs)]
 
-mod office;
+mod microsoft;
+mod open_document;
 mod pdf;
 #[cfg(test)]
 mod tests;
 mod text;
 
+use std::io::{self, ErrorKind, Write};
+
+use office_oxide::DocumentFormat;
+use rawzip::ZipArchive;
+
 use text::Text;
 
-/// Why a document could not be read.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    /// The file is neither a PDF nor a ZIP file that can be read.
-    #[error("invalid PDF: {0}")]
-    Pdf(#[from] lopdf::Error),
-    /// The PDF needs a password.
-    #[error("the PDF needs a password")]
-    Encrypted,
-    /// The directory of a ZIP file is damaged.
-    #[error("invalid ZIP file: {0}")]
-    Zip(#[from] rawzip::Error),
-    /// A part of an office document is damaged or encrypted.
-    #[error("invalid XML: {0}")]
-    Xml(#[from] quick_xml::Error),
-}
-
-/// Returns the first `bytes_max` of a document's text, with one space between words. A ZIP file that is no office document has none.
+/// Writes a document's text, with one space between words. A container that holds no document, such as a ZIP archive, has none.
+///
+/// The text is flushed as it is found, so the reader keeps the first pages if a later one ends the process.
 ///
 /// # Errors
-/// If the document is damaged, encrypted or of another format.
-pub fn extract(document: &[u8], bytes_max: usize) -> Result<String, Error> {
-    let mut text = Text::new(bytes_max);
+/// If text is missing. The kind says why:
+/// - [`ErrorKind::FileTooLarge`]: the text is longer than `bytes_max`.
+/// - [`ErrorKind::PermissionDenied`]: the document needs a password.
+/// - [`ErrorKind::InvalidData`]: the document, or a part of it, is damaged.
+/// - [`ErrorKind::ResourceBusy`]: no thread could be started, so another attempt may succeed.
+pub fn extract(document: Vec<u8>, bytes_max: usize, output: &mut dyn Write) -> io::Result<()> {
+    let mut text = Text::new(output, bytes_max);
     if document.starts_with(b"PK\x03\x04") {
-        office::read(document, &mut text)?;
+        read_zip(document, &mut text)
+    } else if document.starts_with(b"\xd0\xcf\x11\xe0") {
+        microsoft::read_compound_file(document, &mut text)
     } else {
-        pdf::read(document, &mut text)?;
+        pdf::read(document, &mut text)
     }
-    Ok(text.into_string())
+}
+
+fn read_zip(document: Vec<u8>, text: &mut Text<'_>) -> io::Result<()> {
+    match open_xml_format(&document).map_err(damaged)? {
+        Some(format) => microsoft::read(document, format, text),
+        None => open_document::read(&document, text),
+    }
+}
+
+/// Returns the format of a ZIP file that is an Office Open XML package (ECMA-376).
+fn open_xml_format(document: &[u8]) -> Result<Option<DocumentFormat>, rawzip::Error> {
+    let archive = ZipArchive::from_slice(document)?;
+    let mut entries = archive.entries();
+    while let Some(entry) = entries.next_entry()? {
+        for (main_part, format) in [
+            ("word/document", DocumentFormat::Docx),
+            ("xl/workbook", DocumentFormat::Xlsx),
+            ("ppt/presentation", DocumentFormat::Pptx),
+        ] {
+            if entry.file_path().as_bytes().starts_with(main_part.as_bytes()) {
+                return Ok(Some(format));
+            }
+        }
+    }
+    Ok(None)
+}
+
+fn damaged(cause: impl std::fmt::Display) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, cause.to_string())
+}
+
+fn locked() -> io::Error {
+    io::Error::new(ErrorKind::PermissionDenied, "the document needs a password")
 }

@@ -1,126 +1,163 @@
-use testkit::documents::{pdf, pdf_page, pdf_stream, zip};
+use std::fmt::Write as _;
+
+use testkit::documents::{docx, pdf, pdf_page, pdf_pages, pdf_stream, xlsx, zip};
 
 use super::*;
 
-fn text_of(document: &[u8]) -> String {
-    extract(document, usize::MAX).expect("a valid document")
+fn read(document: &[u8], bytes_max: usize) -> (String, Option<ErrorKind>) {
+    let mut text = Vec::new();
+    let result = extract(document.to_vec(), bytes_max, &mut text);
+    (String::from_utf8(text).expect("UTF-8"), result.err().map(|error| error.kind()))
 }
 
-#[test]
-fn pdf_words_end_at_gaps_and_line_ends() {
-    let widths = "500 ".repeat(26);
-    let font = format!("<< /Type /Font /Subtype /TrueType /FirstChar 97 /Widths [{widths}] >>");
-    for (operators, expected) in [
-        ("[(in) 40 (voi) -30 (ce) -250 (due)] TJ", "invoice due"),
-        ("(in) Tj 10 0 Td (voice) Tj 28 0 Td (due) Tj", "invoice due"),
-        ("(in) Tj ET BT 1 0 0 1 10 0 Tm (voice) Tj", "invoice"),
-        ("(in) Tj ET 2 0 0 2 10 0 cm BT (voice) Tj", "invoice"),
-        ("0 1 -1 0 0 0 Tm (in) Tj 10 0 Td (voice) Tj", "invoice"),
-        ("12 TL (one) Tj T* (two) Tj (three) ' 0 0 (four) \"", "one two three four"),
-        ("1 Tc (wide) Tj 0 Tc ( i) Tj 3 Tc (sa) Tj", "wide is a"),
-        // The widths of Helvetica are not in the file.
-        ("/F 10 Tf (lit) Tj 14 0 Td (up) Tj", "lit up"),
-    ] {
-        let document = pdf_page(&format!("BT /G 10 Tf {operators} ET"), "", &[font.clone().into_bytes()]);
-        assert_eq!(text_of(&document), expected, "{operators}");
-    }
+fn text_of(document: &[u8]) -> String {
+    let (text, error) = read(document, usize::MAX);
+    assert_eq!(error, None, "{text}");
+    text
+}
+
+/// Replaces the first occurrence of `old`, and keeps all offsets.
+fn replaced(mut document: Vec<u8>, old: &str, new: &str) -> Vec<u8> {
+    let at = memchr::memmem::find(&document, old.as_bytes()).expect("an occurrence");
+    document[at..at + old.len()].copy_from_slice(format!("{new:<width$}", width = old.len()).as_bytes());
+    document
+}
+
+/// Returns a page whose font `/G` has two-byte codes of an Adobe collection. Further objects are numbered from 8.
+fn composite_page(operators: &str, collection: &str, entries: &str, objects: &[Vec<u8>]) -> Vec<u8> {
+    let font = [
+        format!(
+            "<< /Type /Font /Subtype /Type0 /BaseFont /Test /Encoding /Identity-H /DescendantFonts [6 0 R] {entries} >>"
+        ),
+        "<< /Type /Font /Subtype /CIDFontType0 /BaseFont /Test /DW 1000 /CIDSystemInfo 7 0 R >>".to_owned(),
+        format!("<< /Registry (Adobe) /Ordering ({collection}) /Supplement 2 >>"),
+    ];
+    let objects = [&font.map(String::into_bytes)[..], objects].concat();
+    pdf_page(&format!("BT /G 10 Tf 14 TL 72 700 Td {operators} ET"), "", &objects)
 }
 
 #[test]
 fn pdf_words_that_wrap_at_a_hyphen_are_found_whole() {
-    let font = "<< /Type /Font /Subtype /TrueType /FirstChar 97 /Widths [500] >>";
     for (lines, expected) in [
         ("(INV-2026-) Tj (004711) '", "INV-2026-004711"),
         ("(Jean-) Tj (Pierre) '", "Jean-Pierre"),
         ("(an in-) Tj (voice is due) '", "an invoice is due in-voice"),
-        ("(up-) Tj (to-) ' (date e-) ' (mail) '", "uptodate email up-to-date e-mail"),
+        (r"(la r\351-) Tj (vision) '", "la révision ré-vision"),
         ("(one -) Tj (two) '", "one - two"),
     ] {
-        // Only the second font has widths.
-        for name in ["F", "G"] {
-            let content = format!("BT /{name} 10 Tf 12 TL {lines} ET");
-            let document = pdf_page(&content, "", &[font.into()]);
-            assert_eq!(text_of(&document), expected, "{content}");
-        }
-    }
-}
-
-#[test]
-fn pdf_text_is_found_after_a_malformed_number() {
-    for number in ["--5", "-", ".", "1.2.", "99999999999999999999"] {
-        let content = format!("BT /F 10 Tf (one) Tj {number} -20 Td [{number} (two)] TJ ET");
-        assert_eq!(text_of(&pdf_page(&content, "", &[])), "one two", "{number}");
-    }
-}
-
-#[test]
-fn pdf_strings_that_look_like_malformed_numbers_are_kept() {
-    for (string, expected) in
-        [(r"(a \) --5 (b) 1.2. c)", "a ) --5 (b) 1.2. c"), ("<3132333435363738393031>", "12345678901")]
-    {
-        let content = format!("BT /F 10 Tf {string} Tj ET");
+        let content = format!("BT /F 10 Tf 12 TL 72 700 Td {lines} ET");
         assert_eq!(text_of(&pdf_page(&content, "", &[])), expected);
     }
 }
 
 #[test]
-fn pdf_text_is_found_in_forms_and_composite_fonts() {
-    let font = "<< /Type /Font /Subtype /Type0 /Encoding /Identity-H /ToUnicode 6 0 R \
-                /DescendantFonts [<< /W [1 [600] 2 3 400] >>] >>";
-    let map = "/CIDInit /ProcSet findresource begin\n12 dict begin\nbegincmap\n/CMapName /Test def\n/CMapType 2 def\n\
-               1 begincodespacerange\n<0000> <FFFF>\nendcodespacerange\n\
-               2 beginbfchar\n<0001> <0416>\n<0002> <00E9>\nendbfchar\n\
-               endcmap\nCMapName currentdict /CMap defineresource pop\nend\nend";
-    let form = "BT /G 10 Tf <0001> Tj 6 0 Td <0002> Tj 4 0 Td <0002> Tj 7 0 Td <0001> Tj ET";
-    let objects =
-        [font.into(), pdf_stream("", map.as_bytes()), pdf_stream("/Subtype /Form", form.as_bytes())];
-    assert_eq!(text_of(&pdf_page("/X Do", "/XObject << /X 7 0 R >>", &objects)), "Жéé Ж");
+fn pdf_with_a_sloppy_table_of_characters_is_read() {
+    let table = |start: &str, end: &str| {
+        format!(
+            "/CIDInit /ProcSet findresource begin\n12 dict begin\nbegincmap\n{start} << /Registry (Adobe) >> def\n\
+             1 begincodespacerange\n<0000> <FFFF>\nendcodespacerange\n2 beginbfchar\n<0001> <0416>\n<0002> <00E9>\nendbfchar\n\
+             endcmap\nCMapName currentdict /CMap {end} pop\nend\nend"
+        )
+    };
+    for (start, end) in [("/CIDSystemInfo", "define resource"), ("CIDSystemInfo", "defineresource")] {
+        let objects = [pdf_stream("", table(start, end).as_bytes())];
+        assert_eq!(text_of(&composite_page("<00010002> Tj", "Identity", "/ToUnicode 8 0 R", &objects)), "Жé");
+    }
+    let named = composite_page("<00540061007800E9> Tj", "Identity", "/ToUnicode /Identity-H", &[]);
+    assert_eq!(text_of(&named), "Taxé");
+}
+
+#[test]
+fn pdf_with_an_indirect_filter_or_a_line_before_its_header_is_read() {
+    for filter in ["/FlateDecode", "[/FlateDecode]"] {
+        let document = pdf_page("BT /F 12 Tf 72 700 Td (Invoice) Tj ET", "", &[filter.into()]);
+        assert_eq!(text_of(&replaced(document, "/FlateDecode", "5 0 R")), "Invoice");
+    }
+    assert_eq!(text_of(&[b"Warning: no date\n".to_vec(), pdf("Invoice")].concat()), "Invoice");
+}
+
+#[test]
+fn japanese_needs_no_table_and_may_wrap_anywhere() {
+    assert_eq!(text_of(&composite_page("<0C660698> Tj <0C4E> '", "Japan1", "", &[])), "東京都");
 }
 
 #[test]
 fn pdf_fields_are_read_without_an_appearance() {
-    let objects: [Vec<u8>; 3] = [
-        "<< /Subtype /Widget /FT /Tx /V (Dupont) >>".into(),
-        "<< /Subtype /Widget /Parent 7 0 R >>".into(),
-        "<< /FT /Tx /V <FEFF0416> >>".into(),
-    ];
-    let mut document = lopdf::Document::load_mem(&pdf_page("", "", &objects)).expect("a valid document");
-    let widgets = vec![lopdf::Object::Reference((5, 0)), lopdf::Object::Reference((6, 0))];
-    let page = document.get_dictionary_mut((3, 0)).expect("the page");
-    page.set("Annots", lopdf::Object::Array(widgets));
-    let mut file: Vec<u8> = Vec::new();
-    document.save_to(&mut file).expect("written");
-    assert_eq!(text_of(&file), "Dupont Ж");
+    let field = "<< /Type /Annot /Subtype /Widget /FT /Tx /T (name) /V (Dupont) /Rect [72 600 200 620] >>";
+    let document = pdf_page("BT /F 12 Tf 72 700 Td (Name) Tj ET", "", &[field.into()]);
+    assert_eq!(text_of(&replaced(document, "/MediaBox [0 0 595 842]", "/Annots [5 0 R]")), "Name Dupont");
+}
+
+#[test]
+fn every_page_of_a_long_pdf_is_read() {
+    let pages: Vec<_> = (1..=71).map(|number| format!("Page {number}")).collect();
+    assert_eq!(text_of(&pdf_pages(&pages)), pages.join(" "));
 }
 
 #[test]
 fn office_documents_yield_their_text_without_markup() {
-    let check = |parts: &[(&str, &str)], expected| assert_eq!(text_of(&zip(parts)), expected);
-    let body = "<w:p><w:r><w:t>Fac</w:t></w:r><w:instrText>PAGE</w:instrText><w:r><w:t>tur&#233;</w:t><w:tab/>\
-                <w:t>R&amp;D</w:t><w:noBreakHyphen/><w:t>7</w:t></w:r></w:p>";
-    let footer = "<w:p><w:t>End</w:t></w:p>";
-    check(&[("word/footer1.xml", footer), ("word/document.xml", body)], "Facturé R&D-7 End");
-    let cells = r#"<row><c t="s"><v>0</v></c><c><f>A2</f><v>4711</v></c><c t="inlineStr"><is><t>net</t></is></c></row>"#;
-    let strings = "<si><t>Total</t></si><si><t>due</t></si>";
-    check(&[("xl/worksheets/sheet1.xml", cells), ("xl/sharedStrings.xml", strings)], "Total due 4711 net");
-    check(&[("ppt/slides/slide1.xml", "<a:p><a:t>Road</a:t><a:br/><a:t>map</a:t></a:p>")], "Road map");
+    assert_eq!(text_of(&docx("Factur&#233; R&amp;D")), "Facturé R&D");
+    let mut slides = io::Cursor::new(Vec::new());
+    office_oxide::create::create_from_markdown_to_writer(
+        "# Road map\n\nSpring",
+        DocumentFormat::Pptx,
+        &mut slides,
+    )
+    .expect("written");
+    assert_eq!(text_of(slides.get_ref()), "Road map Spring");
     let content = "<x>no<text:h>Title<text:page-number>9</text:page-number></text:h><text:p>one<text:s/>t<text:span>w</text:span>o</text:p></x>";
-    check(&[("content.xml", content)], "Title one two");
-    check(&[("notes.txt", "an archive")], "");
+    assert_eq!(text_of(&zip(&[("content.xml", content)])), "Title one two");
+    assert_eq!(text_of(&zip(&[("notes.txt", "an archive")])), "");
+}
+
+#[test]
+fn cells_are_read_as_they_are_shown() {
+    let row = r#"<row><c s="1"><v>1234.5</v></c><c s="2"><v>46096</v></c><c><f>A1</f><v>4711</v></c></row>"#;
+    assert_eq!(text_of(&xlsx(row)), "Sheet 1,234.50 15.03.2026 4711");
+}
+
+#[test]
+fn long_sheet_has_its_first_rows_and_is_reported_as_cut() {
+    let mut rows = String::new();
+    for number in 1..=2000 {
+        write!(rows, "<row><c><v>{number}</v></c></row>").expect("written");
+    }
+    assert!(text_of(&xlsx(&rows)).ends_with(" 1999 2000"));
+    assert_eq!(read(&xlsx(&rows), 11), ("Sheet 1 2 3".to_owned(), Some(ErrorKind::FileTooLarge)));
 }
 
 #[test]
 fn text_is_cut_between_characters() {
     let document = pdf("  déjà   vu ");
-    for (bytes_max, expected) in [(0, ""), (2, "d"), (3, "dé"), (99, "déjà vu")] {
-        assert_eq!(extract(&document, bytes_max).expect("a valid document"), expected);
+    for (bytes_max, expected) in [(0, ""), (2, "d"), (3, "dé"), (8, "déjà v")] {
+        assert_eq!(read(&document, bytes_max), (expected.to_owned(), Some(ErrorKind::FileTooLarge)));
+    }
+    assert_eq!(read(&document, 9), ("déjà vu".to_owned(), None));
+}
+
+#[test]
+fn documents_that_need_a_password_are_locked() {
+    let key = "ab".repeat(32);
+    let mut encrypted = pdf_page(
+        "",
+        "",
+        &[format!("<< /Filter /Standard /V 1 /R 2 /P -4 /O <{key}> /U <{key}> >>").into_bytes()],
+    );
+    let at = encrypted.windows(5).position(|name| name == b"/Root").expect("a trailer");
+    encrypted.splice(at..at, *b"/Encrypt 5 0 R /ID [<01> <01>] ");
+    let open_document =
+        zip(&[("META-INF/manifest.xml", "<manifest:encryption-data/>"), ("content.xml", "x")]);
+    for document in [encrypted, open_document] {
+        assert_eq!(read(&document, usize::MAX), (String::new(), Some(ErrorKind::PermissionDenied)));
     }
 }
 
 #[test]
 fn damaged_documents_are_errors() {
     let office = zip(&[("content.xml", "<p>cut</p>")]);
-    for document in [&b"%PDF-1.4\nnothing"[..], &office[..40], &zip(&[("content.xml", "<p></h>")])] {
-        assert!(extract(document, usize::MAX).is_err());
+    for document in
+        [&b"%PDF-1.4\nnothing"[..], &office[..40], &zip(&[("content.xml", "<p></h>")]), b"\xd0\xcf\x11\xe0"]
+    {
+        assert_eq!(read(document, usize::MAX).1, Some(ErrorKind::InvalidData));
     }
 }

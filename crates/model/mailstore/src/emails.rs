@@ -171,6 +171,8 @@ pub struct Selection {
     pub includes_removed: bool,
     /// Whether the states need only show that something has changed. They may then be unknown to the log.
     pub is_for_push: bool,
+    /// Search strings, for which the Emails get an [excerpt](Email::excerpt).
+    pub excerpt_terms: Vec<String>,
 }
 
 /// A part of an account at one moment.
@@ -237,6 +239,8 @@ pub struct Email {
     pub summary: Bytes,
     /// If selected, the decoded size of each part of the summary. Empty for offloaded mail.
     pub part_sizes: Vec<u32>,
+    /// The text of its attachments around one of the selected terms, or nothing.
+    pub excerpt: String,
 }
 
 /// One message of an Email.

@@ -98,6 +98,21 @@ impl EmailService {
         Ok(listed.map(|((mailbox, _), record)| (record.email_id, Listed::of(mailbox, &record))).collect())
     }
 
+    /// Returns the body of each Email of a snapshot, in any order.
+    ///
+    /// # Errors
+    /// As [`snapshot`](Self::snapshot).
+    pub async fn bodies(
+        &self,
+        account: AccountId,
+        emails: &[Email],
+    ) -> Result<Vec<(EmailId, BlobId)>, StoreError> {
+        let copies = emails.iter().filter_map(|email| email.copies.first());
+        let messages = copies.map(|copy| (copy.mailbox, copy.uid)).collect();
+        let records = self.records(account, messages).await?;
+        Ok(records.iter().map(|record| (record.email_id, record.blob)).collect())
+    }
+
     /// Returns the records of messages, ascending by mailbox and UID, including those that have just been expunged.
     pub(crate) async fn records(
         &self,
@@ -268,5 +283,6 @@ fn removed(mailbox: MailboxId, record: &MessageRecord) -> Email {
         copies: vec![EmailCopy { mailbox, uid: record.uid, keywords: Vec::new() }],
         summary: Bytes::new(),
         part_sizes: Vec::new(),
+        excerpt: String::new(),
     }
 }

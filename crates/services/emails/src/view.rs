@@ -193,6 +193,7 @@ impl View {
             copies: copies.collect(),
             summary: Bytes::new(),
             part_sizes: Vec::new(),
+            excerpt: String::new(),
         })
     }
 

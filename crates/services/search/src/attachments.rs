@@ -4,7 +4,10 @@
 //! that is stored too. If the extractor itself fails, nothing is stored and the search fails, because its answer would be incomplete.
 
 mod documents;
+mod excerpt;
+mod omission;
 mod sweep;
+mod unpack;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,7 +21,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use jobs::{JobName, Round, Runner, Schedule};
 use lru::LruCache;
-use mailstore::{AccountId, BlobId, GroupId, StoreError};
+use mailstore::{AccountId, BlobId, GroupId, Rejection, StoreError};
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Histogram, Meter};
 use parking_lot::Mutex;
@@ -29,12 +32,19 @@ use crate::candidate::Content;
 use crate::cpu_budget::CpuBudget;
 
 pub(crate) use documents::Attachment;
+use documents::Kind;
+pub use omission::Omission;
+use unpack::Item;
 
 /// Raise this version when the text of a message's documents changes. Extracts and full-text indexes of another version are made again.
-pub(crate) const EXTRACT_VERSION: u16 = 1;
+pub(crate) const EXTRACT_VERSION: u16 = 2;
 
 /// Maximum size of the text of one message's documents.
-const EXTRACT_BYTES_MAX: usize = 200 * 1024;
+const EXTRACT_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Maximum size of the text of one document.
+const DOCUMENT_TEXT_BYTES_MAX: usize = 1024 * 1024;
+/// Maximum number of a message's documents that the extractor reads.
+const DOCUMENTS_MAX: usize = 10;
 /// No further document of a message is started once its documents have taken this much CPU time.
 const MESSAGE_CPU_MAX: Duration = Duration::from_secs(10);
 /// After a message whose documents have taken this much CPU time, an account leaves a busy extractor to the others for as long.
@@ -56,10 +66,12 @@ pub trait TextExtractor: fmt::Debug + Send + Sync {
 }
 
 /// What an extractor has made of a document.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Extraction {
-    /// The text, or why the document is unreadable.
-    pub text: Result<String, String>,
+    /// The text, as far as it was read.
+    pub text: String,
+    /// Why the text is incomplete.
+    pub omission: Option<Omission>,
     /// The CPU time that it has taken.
     pub cpu_time: Duration,
 }
@@ -91,7 +103,7 @@ pub struct AttachmentOptions {
 pub(crate) struct Attachments {
     store: AccountStore,
     extractor: Arc<dyn TextExtractor>,
-    /// One permit for each document in memory.
+    /// One permit for each message of which a document and the text so far are in memory.
     running: Semaphore,
     /// An account, and the indexers together, extract one message at a time, so that none of them takes all permits.
     account_turns: Mutex<BTreeMap<AccountId, Arc<tokio::sync::Mutex<()>>>>,
@@ -99,7 +111,7 @@ pub(crate) struct Attachments {
     /// Has a receiver for each search that is waiting for extracts.
     searches: watch::Sender<()>,
     /// The hashes of unreadable documents. Many users may get the same one, and a short disk stores no extract.
-    unreadable: Mutex<LruCache<blake3::Hash, ()>>,
+    unreadable: Mutex<LruCache<blake3::Hash, Omission>>,
     /// Whether the last extraction was interrupted. Proxies retry a failed search many times, so only the first failure is a warning.
     is_failing: AtomicBool,
     durations: OnceLock<Histogram<f64>>,
@@ -111,6 +123,27 @@ pub(crate) struct MessageBody {
     pub(crate) group: GroupId,
     pub(crate) account: AccountId,
     pub(crate) blob: BlobId,
+}
+
+/// An extract in the making.
+#[derive(Default)]
+struct Draft {
+    text: String,
+    /// The number of documents that were given to the extractor.
+    documents: usize,
+    cpu_time: Duration,
+}
+
+impl Draft {
+    /// Returns how much text the next attachment may add.
+    fn bytes_left(&self) -> usize {
+        EXTRACT_BYTES_MAX.saturating_sub(self.text.len() + 1).min(DOCUMENT_TEXT_BYTES_MAX)
+    }
+
+    fn has_room_for(&self, kind: Kind) -> bool {
+        let may_start_extractor = self.documents < DOCUMENTS_MAX && self.cpu_time < MESSAGE_CPU_MAX;
+        self.bytes_left() > 0 && (kind != Kind::Document || may_start_extractor)
+    }
 }
 
 impl Attachments {
@@ -170,31 +203,18 @@ impl Attachments {
         if let Some(text) = self.store.search_content(Owner { group, account }, read).await? {
             return Ok(text);
         }
-        let find = move |content: &GroupContent| documents::find(&mut Content::new(blob, content));
-        let documents = self.store.search_content(Owner { group, account }, find).await?;
-        // A lost body reads as empty, but a restore may bring it back.
-        if documents.is_empty() {
-            return Ok(Bytes::new());
-        }
-        let bytes_max = EXTRACT_BYTES_MAX.min(extracts.bytes_max());
-        let mut text = String::new();
-        let mut cpu_time = Duration::ZERO;
-        for document in documents {
-            if cpu_time >= MESSAGE_CPU_MAX || text.len() >= bytes_max {
-                tracing::debug!(%account, %blob, "the attachments of a message are at a limit; skipping the rest");
-                break;
-            }
-            let (found, used) = self.read_document(message, document, bytes_max - text.len()).await?;
-            text.push_str(&found);
-            text.push('\n');
-            cpu_time += used;
-        }
+        let Draft { text, cpu_time, .. } = match self.read_attachments(message).await {
+            Ok(Some(draft)) => draft,
+            // A lost body reads as empty or short, but a restore may bring it back. So nothing is stored.
+            Ok(None) | Err(StoreError::Rejected(Rejection::ContentLost)) => return Ok(Bytes::new()),
+            Err(error) => return Err(error),
+        };
+        debug_assert!(text.len() <= EXTRACT_BYTES_MAX, "each attachment is cut to what is left");
         // The permit is back, so only other accounts can have them all.
         let has_delayed_others = cpu_time >= SLOW_MESSAGE_CPU && self.running.available_permits() == 0;
         if let Some(budget) = budget {
             budget.deduct(cpu_time);
         }
-        text.truncate(text.floor_char_boundary(bytes_max));
         let text = Bytes::from(text);
         let copy = text.clone();
         let write = move |_: &GroupContent| extracts.write(blob, EXTRACT_VERSION, copy.clone());
@@ -214,30 +234,88 @@ impl Attachments {
         Arc::clone(turns.entry(account).or_default())
     }
 
-    /// Returns the text of a document, which is empty if it is unreadable, and the CPU time that it has taken.
+    /// Returns the text of a message's attachments, or `None` if it has none.
+    async fn read_attachments(&self, message: MessageBody) -> Result<Option<Draft>, StoreError> {
+        let MessageBody { group, account, blob } = message;
+        let find = move |content: &GroupContent| documents::find(&mut Content::new(blob, content));
+        let attachments = self.store.search_content(Owner { group, account }, find).await?;
+        if attachments.is_empty() {
+            return Ok(None);
+        }
+        // The semaphore is never closed.
+        let _permit = self.running.acquire().await;
+        let mut draft = Draft::default();
+        for (kind, attachment) in attachments {
+            let items = if draft.has_room_for(kind) {
+                let read = move |content: &GroupContent| {
+                    let mut items = Vec::new();
+                    unpack::unpack(kind, &attachment, &mut Content::new(blob, content), 0, &mut items)?;
+                    Ok(items)
+                };
+                self.store.search_content(Owner { group, account }, read).await?
+            } else {
+                vec![Item::Text(String::new(), Some(Omission::MessageLimit))]
+            };
+            for item in items {
+                self.add_item(message, item, &mut draft).await?;
+            }
+        }
+        Ok(Some(draft))
+    }
+
+    /// Appends an item's text as far as the limits allow, and counts the outcome.
+    async fn add_item(&self, message: MessageBody, item: Item, draft: &mut Draft) -> Result<(), StoreError> {
+        let began = Instant::now();
+        let bytes_max = draft.bytes_left();
+        let (mut text, mut omission) = match item {
+            Item::Text(text, omission) => (text, omission),
+            Item::Document(document, hash) if draft.has_room_for(Kind::Document) => {
+                let extraction = self.read_document(message, document, hash, bytes_max).await?;
+                draft.documents += 1;
+                draft.cpu_time += extraction.cpu_time;
+                (extraction.text, extraction.omission)
+            }
+            Item::Document(..) => (String::new(), Some(Omission::MessageLimit)),
+        };
+        if text.len() > bytes_max {
+            text.truncate(text.floor_char_boundary(bytes_max));
+            omission = Some(Omission::TextLimit);
+        }
+        let outcome = omission::outcome(&text, omission);
+        self.record(outcome, began);
+        let MessageBody { account, blob, .. } = message;
+        match omission {
+            None => {}
+            // A message may have thousands of parts.
+            Some(reason) if outcome == "skipped" => {
+                tracing::debug!(%account, %blob, %reason, "skipping an attachment")
+            }
+            Some(reason) => {
+                tracing::info!(%account, %blob, outcome, %reason, "searches miss text of an attachment")
+            }
+        }
+        if !text.is_empty() {
+            draft.text.push_str(&text);
+            draft.text.push('\n');
+        }
+        Ok(())
+    }
+
+    /// Runs the extractor, unless the document is known to be unreadable.
     async fn read_document(
         &self,
         message: MessageBody,
-        attachment: Attachment,
+        document: Bytes,
+        hash: blake3::Hash,
         bytes_max: usize,
-    ) -> Result<(String, Duration), StoreError> {
-        let MessageBody { group, account, blob } = message;
-        // The semaphore is never closed.
-        let _permit = self.running.acquire().await;
-        let decode = move |content: &GroupContent| {
-            let document = attachment.decode(&mut Content::new(blob, content))?;
-            Ok(document.map(|document| (blake3::hash(&document), document)))
-        };
-        let Some((hash, document)) = self.store.search_content(Owner { group, account }, decode).await?
-        else {
-            tracing::debug!(%account, %blob, "an attachment is too large to be searched");
-            return Ok(Default::default());
-        };
-        if self.unreadable.lock().get(&hash).is_some() {
-            return Ok(Default::default());
+    ) -> Result<Extraction, StoreError> {
+        let MessageBody { account, blob, .. } = message;
+        let omission = self.unreadable.lock().get(&hash).copied();
+        if omission.is_some() {
+            return Ok(Extraction { omission, ..Extraction::default() });
         }
         let began = Instant::now();
-        let Extraction { text, cpu_time } = match self.extractor.extract(document, bytes_max).await {
+        let extraction = match self.extractor.extract(document, bytes_max).await {
             Ok(extraction) => extraction,
             Err(error) => {
                 self.record("interrupted", began);
@@ -248,12 +326,14 @@ impl Attachments {
             }
         };
         self.is_failing.store(false, Ordering::Relaxed);
-        self.record(if text.is_ok() { "extracted" } else { "unreadable" }, began);
-        if let Err(reason) = &text {
-            tracing::info!(%account, %blob, reason, "an attachment is unreadable; searches skip its text");
-            self.unreadable.lock().put(hash, ());
+        // Another message may have more room for the same document.
+        if let Some(omission) = extraction.omission
+            && omission != Omission::TextLimit
+            && extraction.text.is_empty()
+        {
+            self.unreadable.lock().put(hash, omission);
         }
-        Ok((text.unwrap_or_default(), cpu_time))
+        Ok(extraction)
     }
 
     fn record(&self, outcome: &'static str, began: Instant) {

@@ -24,7 +24,7 @@ mod text_indexes;
 mod text_maintenance;
 mod virtual_refresh;
 
-pub use attachments::{AttachmentOptions, Extraction, ExtractorError, TextExtractor};
+pub use attachments::{AttachmentOptions, Extraction, ExtractorError, Omission, TextExtractor};
 pub use selection::{Selected, SelectedMail};
 pub use service::{SearchOptions, SearchService};
 pub use text_indexes::{TextIndexMetrics, TextIndexes};

@@ -12,6 +12,9 @@ use mailstore::search::Comparator;
 use crate::attachments::Attachment;
 use crate::candidate::{Content, HEADER_BYTES_MAX};
 
+/// Visitors make folded copies of what they get, so an extract comes in pieces of this size.
+const EXTRACT_PIECE_BYTES: usize = 64 * 1024;
+
 /// A searchable item in the body of a message.
 pub(crate) enum BodyText<'a> {
     /// The header block of a part.
@@ -47,20 +50,25 @@ pub(crate) fn visit_body(
     let mut has_document = false;
     for part in parts {
         // The part's header is read next, nearly always from the same chunk.
-        if let Some(attachment) = part.attachment
+        if let Some(attachment) = &part.attachment
             && content.read_extract.is_some()
             && !has_document
         {
-            has_document = attachment.is_document(content)?;
+            has_document = attachment.kind(content)?.is_some();
         }
         if part.visit(content, visitor)?.is_break() {
             return Ok(ControlFlow::Break(()));
         }
     }
     if has_document && let Some(extract) = content.extract() {
-        let piece = TextPiece { source: &String::from_utf8_lossy(&extract), rendered: None };
-        if visitor(BodyText::Piece(piece)).is_break() {
-            return Ok(ControlFlow::Break(()));
+        let text = String::from_utf8_lossy(&extract);
+        let mut rest: &str = &text;
+        while !rest.is_empty() {
+            let (source, later) = rest.split_at(rest.floor_char_boundary(EXTRACT_PIECE_BYTES));
+            if visitor(BodyText::Piece(TextPiece { source, rendered: None })).is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+            rest = later;
         }
         return Ok(visitor(BodyText::End));
     }

@@ -42,7 +42,19 @@ const SCHEDULED_HOURS_MAX: u64 = 4;
 impl Emails for Node {
     async fn snapshot(&self, caller: &Caller, selection: &Selection) -> Result<Snapshot, StoreError> {
         let viewer = self.viewer(caller, Right::Read).await?;
-        Box::pin(self.emails.snapshot(&viewer, selection)).await
+        let mut snapshot = Box::pin(self.emails.snapshot(&viewer, selection)).await?;
+        if !selection.excerpt_terms.is_empty() {
+            let (ids, bodies): (Vec<_>, Vec<_>) =
+                self.emails.bodies(viewer.account, &snapshot.emails).await?.into_iter().unzip();
+            let owner = self.store.owner(viewer.account);
+            let excerpts = Box::pin(self.search.excerpts(owner, &bodies, &selection.excerpt_terms)).await?;
+            for (id, excerpt) in ids.into_iter().zip(excerpts) {
+                if let Some(email) = snapshot.emails.iter_mut().find(|email| email.id == id) {
+                    email.excerpt = excerpt;
+                }
+            }
+        }
+        Ok(snapshot)
     }
 
     async fn object_changes(

@@ -62,7 +62,7 @@ pub use offload::{
     OffloadError, OffloadOptions, OffloadStats, OffloadTimes, Offloader, probe as probe_bucket,
 };
 pub use search::{
-    AttachmentOptions, Extraction, ExtractorError, TextExtractor, TextIndexMetrics, TextIndexes,
+    AttachmentOptions, Extraction, ExtractorError, Omission, TextExtractor, TextIndexMetrics, TextIndexes,
 };
 
 pub use addresses::UnsettledAddresses;

@@ -80,7 +80,7 @@ impl BlobStore {
     }
 
     /// Like [`put_unsynced`](Self::put_unsynced) for one blob, but also replaces a summary of the same version, and keeps the
-    /// free space reserve.
+    /// free space reserve. The caller bounds the summary, which may exceed [`summary_bytes_max`](Self::summary_bytes_max).
     ///
     /// # Errors
     /// [`crate::Error::NoSpace`], [`crate::Error::TooLarge`] and disk errors.
@@ -93,7 +93,8 @@ impl BlobStore {
     ) -> Result<()> {
         self.shared.require_space(summary.bytes.len())?;
         let (blob, put) = self.shared.put_change(group, bytes, now)?;
-        let changes = [put, self.shared.summary_change((group, blob), summary)?];
+        let content = summary.bytes.clone();
+        let changes = [put, Change::Summary { key: (group, blob), version: summary.version, content }];
         self.shared.write(&changes, WriteMode::Buffered)?;
         self.follow_up(self.shared.engine.lock());
         Ok(())

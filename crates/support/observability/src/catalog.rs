@@ -444,8 +444,9 @@ pub const METRICS: &[Metric] = &[
     seconds(
         "facteur_attachment_extraction_duration",
         &[EXTRACTION],
-        "Duration of extracting the text of one attached document. `unreadable`: it is damaged, encrypted or beyond a limit. \
-         `interrupted`: the extractor did not start or was killed.",
+        "Duration of extracting the text of one attached document. `cut`: only a part of its text is searched. `empty`: it has no \
+         text. `too_large`: it exceeds a limit of size, time or memory. `locked`: it needs a password. `unreadable`: it is damaged. \
+         `skipped`: its message is at a limit. `interrupted`: the extractor did not start or was killed.",
     ),
     gauge("facteur_text_index_waiting", &[], "Messages waiting for full-text indexing on this node."),
     in_bytes(gauge("facteur_text_index_size", &[], "Size of the full-text indexes on disk.")),

@@ -8,6 +8,8 @@ use flate2::write::{DeflateEncoder, ZlibEncoder};
 use rawzip::{CompressionMethod, ZipArchiveWriter};
 
 const IN_MEMORY: &str = "invariant: writing to memory succeeds";
+const FONTS: &str = "/Font << /F << /Type /Font /Subtype /Type1 /BaseFont /Helvetica /Encoding /WinAnsiEncoding >> /G 5 0 R >>";
+const SCHEMAS: &str = "http://schemas.openxmlformats.org";
 
 /// Returns a PDF that shows a line of Latin-1 text without parentheses.
 #[must_use]
@@ -19,17 +21,41 @@ pub fn pdf(line: &str) -> Vec<u8> {
 /// Returns a PDF of one page. Its resources are the given ones, and Helvetica as `/F`. `objects` are numbered from 5.
 #[must_use]
 pub fn pdf_page(content: &str, resources: &str, objects: &[Vec<u8>]) -> Vec<u8> {
-    let font = "/Font << /F << /Type /Font /Subtype /Type1 /BaseFont /Helvetica /Encoding /WinAnsiEncoding >> /G 5 0 R >>";
     let first = [
         b"<< /Type /Catalog /Pages 2 0 R >>".to_vec(),
-        format!("<< /Type /Pages /Kids [3 0 R] /Count 1 /Resources << {font} {resources} >> >>").into_bytes(),
+        format!("<< /Type /Pages /Kids [3 0 R] /Count 1 /Resources << {FONTS} {resources} >> >>")
+            .into_bytes(),
         b"<< /Type /Page /Parent 2 0 R /MediaBox [0 0 595 842] /Contents 4 0 R >>".to_vec(),
         pdf_stream("", content.as_bytes()),
     ];
-    let count = first.len() + objects.len() + 1;
+    pdf_file(&[&first[..], objects].concat())
+}
+
+/// Returns a PDF with one line of ASCII text on each page.
+#[must_use]
+pub fn pdf_pages(lines: &[String]) -> Vec<u8> {
+    let kids: Vec<_> = (0..lines.len()).map(|page| format!("{} 0 R", 3 + 2 * page)).collect();
+    let fonts = FONTS.replace("/G 5 0 R", "");
+    let tree = format!(
+        "<< /Type /Pages /Kids [{}] /Count {} /Resources << {fonts} >> >>",
+        kids.join(" "),
+        kids.len()
+    );
+    let mut objects = vec![b"<< /Type /Catalog /Pages 2 0 R >>".to_vec(), tree.into_bytes()];
+    for line in lines {
+        let content = objects.len() + 2;
+        let page = format!("<< /Type /Page /Parent 2 0 R /MediaBox [0 0 595 842] /Contents {content} 0 R >>");
+        objects.push(page.into_bytes());
+        objects.push(raw_stream("", format!("BT /F 12 Tf 72 700 Td ({line}) Tj ET").as_bytes()));
+    }
+    pdf_file(&objects)
+}
+
+fn pdf_file(objects: &[Vec<u8>]) -> Vec<u8> {
+    let count = objects.len() + 1;
     let mut file = b"%PDF-1.4\n".to_vec();
     let mut table = format!("xref\n0 {count}\n0000000000 65535 f \n").into_bytes();
-    for (object, number) in first.iter().chain(objects).zip(1..) {
+    for (object, number) in objects.iter().zip(1..) {
         table.extend(format!("{:010} 00000 n \n", file.len()).bytes());
         file.extend([format!("{number} 0 obj\n").as_bytes(), object, b"\nendobj\n"].concat());
     }
@@ -52,11 +78,18 @@ pub fn pdf_that_exhausts_memory() -> Vec<u8> {
     pdf_page("/X Do", "/XObject << /X 5 0 R >>", &[form])
 }
 
-/// Returns a PDF with a form that draws itself ten times.
+/// Returns a PDF with thousands of pages, each of which shows thousands of empty strings.
 #[must_use]
 pub fn pdf_that_exhausts_time() -> Vec<u8> {
-    let form = pdf_stream("/Subtype /Form", "/X Do ".repeat(10).as_bytes());
-    pdf_page("/X Do", "/XObject << /X 5 0 R >>", &[form])
+    const PAGES: usize = 5000;
+    let kids: Vec<_> = (0..PAGES).map(|page| format!("{} 0 R", 4 + page)).collect();
+    let fonts = FONTS.replace("/G 5 0 R", "");
+    let tree =
+        format!("<< /Type /Pages /Kids [{}] /Count {PAGES} /Resources << {fonts} >> >>", kids.join(" "));
+    let content = pdf_stream("", "BT /F 9 Tf () Tj ET ".repeat(20_000).as_bytes());
+    let mut objects = vec![b"<< /Type /Catalog /Pages 2 0 R >>".to_vec(), tree.into_bytes(), content];
+    objects.resize(3 + PAGES, b"<< /Type /Page /Parent 2 0 R /Contents 3 0 R >>".to_vec());
+    pdf_file(&objects)
 }
 
 /// Returns a PDF whose arrays are nested too deeply for a recursive parser.
@@ -91,6 +124,60 @@ pub fn zip(parts: &[(&str, &str)]) -> Vec<u8> {
         entry.finish(descriptor).expect(IN_MEMORY);
     }
     archive.finish().expect(IN_MEMORY)
+}
+
+/// Returns a Word document with one paragraph, which is given as XML.
+#[must_use]
+pub fn docx(paragraph: &str) -> Vec<u8> {
+    let document = format!(
+        r#"<w:document xmlns:w="{SCHEMAS}/wordprocessingml/2006/main"><w:body><w:p><w:r><w:t>{paragraph}</w:t></w:r></w:p></w:body></w:document>"#
+    );
+    office_package("wordprocessingml.document", &[("word/document.xml", &document)])
+}
+
+/// Returns a workbook with these rows of XML in "Sheet". Style 1 shows an amount, and style 2 a date.
+#[must_use]
+pub fn xlsx(rows: &str) -> Vec<u8> {
+    let namespaces = format!(
+        r#"xmlns="{SCHEMAS}/spreadsheetml/2006/main" xmlns:r="{SCHEMAS}/officeDocument/2006/relationships""#
+    );
+    let workbook = format!(
+        r#"<workbook {namespaces}><sheets><sheet name="Sheet" sheetId="1" r:id="worksheet"/></sheets></workbook>"#
+    );
+    let styles = format!(
+        r#"<styleSheet {namespaces}><numFmts><numFmt numFmtId="164" formatCode="dd\.mm\.yyyy"/></numFmts><cellXfs><xf numFmtId="0"/><xf numFmtId="4"/><xf numFmtId="164"/></cellXfs></styleSheet>"#
+    );
+    let sheet = format!("<worksheet {namespaces}><sheetData>{rows}</sheetData></worksheet>");
+    let related = relationships(&[("worksheet", "worksheets/sheet1.xml"), ("styles", "styles.xml")]);
+    let parts = [
+        ("xl/workbook.xml", workbook.as_str()),
+        ("xl/_rels/workbook.xml.rels", &related),
+        ("xl/styles.xml", &styles),
+        ("xl/worksheets/sheet1.xml", &sheet),
+    ];
+    office_package("spreadsheetml.sheet", &parts)
+}
+
+/// Returns an Office Open XML package whose main part is the first.
+fn office_package(kind: &str, parts: &[(&str, &str)]) -> Vec<u8> {
+    let main = parts[0].0;
+    let types = format!(
+        r#"<Types xmlns="{SCHEMAS}/package/2006/content-types"><Default Extension="xml" ContentType="application/xml"/><Override PartName="/{main}" ContentType="application/vnd.openxmlformats-officedocument.{kind}.main+xml"/></Types>"#
+    );
+    let root = relationships(&[("officeDocument", main)]);
+    zip(&[&[("[Content_Types].xml", types.as_str()), ("_rels/.rels", root.as_str())][..], parts].concat())
+}
+
+/// Returns a part with relationships of these types and targets. The type is also the ID.
+fn relationships(targets: &[(&str, &str)]) -> String {
+    let elements: Vec<_> = targets
+        .iter()
+        .map(|(kind, target)| format!(r#"<Relationship Id="{kind}" Type="{SCHEMAS}/officeDocument/2006/relationships/{kind}" Target="{target}"/>"#))
+        .collect();
+    format!(
+        r#"<Relationships xmlns="{SCHEMAS}/package/2006/relationships">{}</Relationships>"#,
+        elements.concat()
+    )
 }
 
 /// Returns a message that says "See the attachment", and has these documents with one media type.

@@ -63,12 +63,6 @@ impl Extracts {
         }
     }
 
-    /// Returns the size of the largest extract that can be stored.
-    #[must_use]
-    pub fn bytes_max(&self) -> usize {
-        self.content.inner.store.summary_bytes_max()
-    }
-
     /// Stores a message's extract.
     ///
     /// # Errors

@@ -68,13 +68,14 @@ calls! {
 messages! {
     Selection => EmailSelection {
         has_mailboxes, emails, threads, has_summaries, has_part_sizes, includes_removed, is_for_push, accepts_slim,
+        excerpt_terms,
     };
     Snapshot => EmailSnapshot { states, modseq, mailboxes, emails };
     States => EmailStates { mailbox, thread, email, delivery };
     CountedMailbox [Self {
         id, name, parent, special_use, is_subscribed, sort_order, counts: Counts { emails, unread_emails, threads, unread_threads },
     }] => CountedMailbox { id, name, parent, special_use, is_subscribed, sort_order, emails, unread_emails, threads, unread_threads };
-    Email => Email { id, thread, has_attachment, size, received, copies, summary, part_sizes };
+    Email => Email { id, thread, has_attachment, size, received, copies, summary, part_sizes, excerpt };
     EmailCopy => EmailCopy { mailbox, uid, keywords };
     ObjectChanges => ObjectChanges { state, has_more, created, updated, destroyed, has_only_counts };
     EmailQuery => EmailQuery { filter, sort, collapses_threads };

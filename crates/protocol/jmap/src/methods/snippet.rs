@@ -6,6 +6,7 @@ use std::ops::Range;
 use mail_message::search::visible::{fold, fold_into};
 use mailstore::emails::Selection;
 use mailstore::emails::query::Filter;
+use mailstore::message::EmailId;
 use mailstore::search::SearchKey;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -13,6 +14,7 @@ use serde_json::{Value, json};
 use super::email::{Source, parse_filter};
 use super::standard::{check_count, kept, object};
 use crate::call::{Arguments, Call, MethodResult};
+use crate::error::MethodError;
 use crate::ids;
 
 const BATCH_EMAILS: usize = 100;
@@ -30,6 +32,12 @@ struct Request {
     #[serde(default)]
     filter: Value,
     email_ids: Vec<String>,
+}
+
+struct Snippet {
+    email: EmailId,
+    subject: Option<String>,
+    preview: Option<String>,
 }
 
 /// What a filter looks for, folded as the search does.
@@ -83,6 +91,7 @@ pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResu
         let emails = batch.iter().filter_map(|id| ids::parse_email(call.id(id))).collect();
         let snapshot =
             call.user.snapshot(Selection { emails, has_summaries: true, ..Selection::default() }).await?;
+        let mut snippets = Vec::new();
         for id in batch {
             let Some(email) =
                 snapshot.emails.iter().find(|email| Some(email.id) == ids::parse_email(call.id(id)))
@@ -101,13 +110,37 @@ pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResu
                 source.subject.and_then(|subject| mark(&subject, &terms.subject, usize::MAX, usize::MAX));
             let text = collapsed(&source.text);
             let preview = mark(&text, &terms.body, CONTEXT_BYTES, PREVIEW_BYTES_MAX);
+            snippets.push(Snippet { email: email.id, subject, preview });
+        }
+        add_previews_of_attachments(call, &terms.body, &mut snippets).await?;
+        for Snippet { email, subject, preview } in snippets {
             list.push(kept(
                 call,
-                json!({ "emailId": ids::email(email.id), "subject": subject, "preview": preview }),
+                json!({ "emailId": ids::email(email), "subject": subject, "preview": preview }),
             )?);
         }
     }
     Ok(object([("list", list.into()), ("notFound", Some(not_found).filter(|ids| !ids.is_empty()).into())]))
+}
+
+/// Gives the snippets without a preview one from the attachments, whose text only the storage node has.
+async fn add_previews_of_attachments(
+    call: &Call<'_>,
+    terms: &[String],
+    snippets: &mut [Snippet],
+) -> Result<(), MethodError> {
+    let emails: Vec<_> =
+        snippets.iter().filter(|snippet| snippet.preview.is_none()).map(|snippet| snippet.email).collect();
+    if terms.is_empty() || emails.is_empty() {
+        return Ok(());
+    }
+    let selection = Selection { emails, excerpt_terms: terms.to_vec(), ..Selection::default() };
+    for email in call.user.snapshot(selection).await?.emails {
+        if let Some(snippet) = snippets.iter_mut().find(|snippet| snippet.email == email.id) {
+            snippet.preview = mark(&collapsed(&email.excerpt), terms, CONTEXT_BYTES, PREVIEW_BYTES_MAX);
+        }
+    }
+    Ok(())
 }
 
 /// Returns a text with one space between its words.

@@ -11,7 +11,7 @@ use mailstore::GroupId;
 use mailstore::ports::Administration;
 use replicas::{Content, Replication};
 use simulation::{MachineOptions, SimBucket, World, WorldOptions};
-use storage_node::{AttachmentOptions, Extraction, ExtractorError, TextExtractor};
+use storage_node::{AttachmentOptions, Extraction, ExtractorError, Omission, TextExtractor};
 use testkit::documents;
 use tokio::time::sleep;
 
@@ -42,9 +42,9 @@ impl TextExtractor for FakeExtractor {
         let text = String::from_utf8_lossy(&document[..document.len().min(bytes_max)]).into_owned();
         if text.contains("endless") {
             sleep(SLOW).await;
-            return Ok(Extraction { text: Err("it is endless".to_owned()), cpu_time: SLOW });
+            return Ok(Extraction { text: String::new(), omission: Some(Omission::Time), cpu_time: SLOW });
         }
-        Ok(Extraction { text: Ok(text), cpu_time: Duration::ZERO })
+        Ok(Extraction { text, ..Extraction::default() })
     }
 }
 
@@ -75,7 +75,11 @@ impl Site {
     /// Stores a message with one document for each text.
     async fn append(&self, user: &str, texts: &[&str]) {
         let documents: Vec<_> = texts.iter().map(|text| format!("%PDF- {text}").into_bytes()).collect();
-        let message = documents::message("Documents", "application/octet-stream", &documents);
+        self.append_files(user, "application/octet-stream", &documents).await;
+    }
+
+    async fn append_files(&self, user: &str, media_type: &str, files: &[Vec<u8>]) {
+        let message = documents::message("Documents", media_type, files);
         let mut session = self.world.session(user, PASSWORD).await.expect("a login");
         session.append(&inbox(), &message, no_flags()).await.expect("appended");
     }
@@ -126,13 +130,50 @@ async fn documents_are_read_once_and_only_for_a_search_that_needs_them() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_message_is_limited_in_documents_time_and_text() {
+async fn one_message_is_limited_in_documents_and_time() {
     let site = Site::new(|options| options.node.search_budget = DAY).await;
     site.append(DEMO, &[["early"; 10].as_slice(), &["late"]].concat()).await;
     site.append(DEMO, &["early", "endless 1", "endless 2", "late"]).await;
-    site.append(DEMO, &[&format!("early {}", "filler ".repeat(30_000)), "late"]).await;
-    assert_eq!(site.search(DEMO, "BODY early").await, "1 2 3");
+    assert_eq!(site.search(DEMO, "BODY early").await, "1 2");
     assert_eq!(site.search(DEMO, "BODY late").await, "");
+}
+
+#[tokio::test(start_paused = true)]
+async fn document_gets_one_mebibyte_of_text_and_message_four() {
+    let site = Site::new(|options| options.node.search_budget = DAY).await;
+    let filler = "x".repeat((1 << 20) - 100);
+    let long: Vec<_> =
+        (1..=4).map(|number| format!("{filler} inside{number} {} beyond", &filler[..100])).collect();
+    site.append(DEMO, &[&long[0], &long[1], &long[2], &long[3], "beyond"]).await;
+    assert_eq!(site.search(DEMO, "BODY inside4").await, "1");
+    assert_eq!(site.search(DEMO, "BODY beyond").await, "");
+    // The extract was stored, although it exceeds the buffer of an upload.
+    assert_eq!(site.extractions(), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn text_and_mail_are_searched_under_any_media_type_only_with_the_setting() {
+    let saved =
+        documents::message("=?utf-8?q?Weiter=67eleitet?=", "application/pdf", &[b"%PDF- quittung".to_vec()]);
+    let utf16 = "\u{feff}sum\tlisbon".encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let files = [
+        ("application/xml", b"<?xml version='1.0'?><name>R&amp;D</name>".to_vec()),
+        ("application/vnd.ms-excel", b"name;sum\r\nM\xfcller;4711".to_vec()),
+        ("application/octet-stream", utf16),
+        ("application/octet-stream", saved),
+    ];
+    for is_enabled in [true, false] {
+        let site = Site::new(|options| drop(options.node.attachments.take_if(|_| !is_enabled))).await;
+        for (media_type, file) in &files {
+            site.append_files(DEMO, media_type, std::slice::from_ref(file)).await;
+        }
+        for (word, number) in
+            [("R&D", "1"), ("ller;4711", "2"), ("lisbon", "3"), ("quittung", "4"), ("weitergeleitet", "4")]
+        {
+            let expected = if is_enabled { number } else { "" };
+            assert_eq!(site.search(DEMO, &format!("BODY \"{word}\"")).await, expected, "{word}");
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

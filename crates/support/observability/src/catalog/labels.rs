@@ -351,8 +351,19 @@ pub(super) const DISK_JOB: Label = Label {
 pub(super) const CONTENT: Label =
     Label { name: "kind", values: Values::Listed(&["body", "summary", "page"]) };
 
-pub(super) const EXTRACTION: Label =
-    Label { name: "outcome", values: Values::Listed(&["extracted", "unreadable", "interrupted"]) };
+pub(super) const EXTRACTION: Label = Label {
+    name: "outcome",
+    values: Values::Listed(&[
+        "extracted",
+        "cut",
+        "empty",
+        "too_large",
+        "locked",
+        "unreadable",
+        "skipped",
+        "interrupted",
+    ]),
+};
 
 pub(super) const INDEX: Label = Label { name: "index", values: Values::Listed(&["used", "unused"]) };
 
