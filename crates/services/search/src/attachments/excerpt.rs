@@ -36,7 +36,8 @@ impl SearchService {
             }
             let message = MessageBody { group: owner.group, account: owner.account, blob: *blob };
             let extract = attachments.extract(message, Some(&budget)).await?;
-            let (terms, budget) = (terms.to_vec(), budget.clone());
+            let terms = terms.to_vec();
+            let budget = budget.clone();
             let find = move |_: &GroupContent| {
                 let text = String::from_utf8_lossy(&extract);
                 let found = terms.iter().find_map(|term| budget.spend(|| Ok(passage(&text, term))).ok()?);
