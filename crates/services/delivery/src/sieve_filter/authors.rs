@@ -1,4 +1,4 @@
-//! The addresses that a user's script names with `:from`, or writes into the `From` of a redirect.
+//! The addresses that a user's script names with `:from`, and the `From` of its redirects.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,50 +55,62 @@ impl Authors {
     }
 }
 
-/// Returns a message that a user's script has edited, ready to be redirected. If the script has added an author as whom the user may
-/// not send, the account's address replaces its `From`.
-pub(super) async fn with_permitted_author(
+/// Returns whether a message has the `From` and the body with which it was received, so that a redirect may name its author.
+pub(super) fn is_as_written(received: &[u8], message: &[u8]) -> bool {
+    let authors = |message| fields_named(message, "From").map(|field| field.raw());
+    authors(received).eq(authors(message)) && body(received) == body(message)
+}
+
+/// Returns the message with the account's address as its `From`, unless the user may send as its authors.
+///
+/// The MTA fills a missing `From` from the envelope, so that is harmless only if the user is the envelope's sender.
+pub(super) async fn with_own_author(
     user: Owner<'_>,
-    original: &[u8],
-    edited: Bytes,
-) -> Result<Bytes, StoreError> {
-    let known = authors_of(original);
-    let mut added = authors_of(&edited);
-    added.retain(|address| !known.contains(address));
-    if added.is_empty() {
-        return Ok(edited);
-    }
-    let own = user.query(tables::account).await?.address;
-    let mut is_permitted = added.len() <= LOOKUPS_MAX;
-    for address in added {
-        is_permitted = is_permitted && may_send_as(user, &address).await?;
+    message: &[u8],
+    is_envelope_sender: bool,
+) -> Result<Option<Bytes>, StoreError> {
+    let fields: Vec<Vec<String>> = fields_named(message, "From")
+        .map(|field| {
+            field.addresses().iter().map(|address| format!("{}@{}", address.local, address.domain)).collect()
+        })
+        .collect();
+    let authors = fields.concat();
+    let mut is_permitted = (is_envelope_sender || !fields.is_empty())
+        && !fields.iter().any(Vec::is_empty)
+        && authors.len() <= LOOKUPS_MAX;
+    for address in &authors {
+        is_permitted = is_permitted && may_send_as(user, address).await?;
     }
     if is_permitted {
-        return Ok(edited);
+        return Ok(None);
     }
     tracing::debug!(account = %user.account, "the `From` of a redirect is not the account's to use; using the account's address");
-    Ok(with_author(&edited, &with_ascii_domain(own.as_str())))
+    let own = user.query(tables::account).await?.address;
+    Ok(Some(with_author(message, &with_ascii_domain(own.as_str()))))
 }
 
-fn authors_of(message: &[u8]) -> BTreeSet<String> {
-    let addresses = fields_named(message, "From").flat_map(|field| field.addresses());
-    addresses.map(|address| format!("{}@{}", address.local, address.domain)).collect()
+/// Returns what follows the header fields.
+fn body(message: &[u8]) -> &[u8] {
+    let header_bytes: usize = header_fields(message).map(|field| field.raw().len()).sum();
+    message.get(header_bytes..).unwrap_or_default()
 }
 
-/// Replaces all `From` fields of a message with one.
+/// Gives a message a single `From`. The former ones become `X-Original-From`, so that the recipient still learns the author.
 fn with_author(message: &[u8], address: &str) -> Bytes {
-    let mut author = Some(format!("From: {address}\r\n"));
-    let mut written: Vec<u8> = Vec::with_capacity(message.len());
-    let mut header_bytes = 0_usize;
+    let mut author = format!("From: {address}\r\n").into_bytes();
+    let mut written = Vec::with_capacity(message.len() + author.len());
     for field in header_fields(message) {
-        header_bytes += field.raw().len();
-        if !field.name().eq_ignore_ascii_case(b"From") {
-            written.extend_from_slice(field.raw());
-        } else if let Some(line) = author.take() {
-            written.extend_from_slice(line.as_bytes());
+        if field.name().eq_ignore_ascii_case(b"From") {
+            written.append(&mut author);
+            written.extend_from_slice(b"X-Original-");
         }
+        written.extend_from_slice(field.raw());
     }
-    written.extend_from_slice(message.get(header_bytes..).unwrap_or_default());
+    if written.last().is_some_and(|last| *last != b'\n') {
+        written.extend_from_slice(b"\r\n");
+    }
+    written.append(&mut author);
+    written.extend_from_slice(body(message));
     Bytes::from(written)
 }
 

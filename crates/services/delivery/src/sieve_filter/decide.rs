@@ -17,7 +17,7 @@ use sieve::{
     TrackingEntry,
 };
 
-use super::authors::with_permitted_author;
+use super::authors::{is_as_written, with_own_author};
 use super::destination::Destination;
 use super::environment::ScriptEnvironment;
 use super::site::NamedScript;
@@ -231,6 +231,19 @@ impl<'a> DecisionBuilder<'a> {
         }
     }
 
+    /// Returns what a user's redirect sends in place of the original. Only a message that has just arrived, and is still as its author
+    /// wrote it, keeps any `From`: the user may have appended a stored one.
+    async fn with_checked_author(&self, changed: Option<Bytes>) -> Result<Option<Bytes>, StoreError> {
+        let original = &self.context.message;
+        let is_stored = self.incoming.is_stored;
+        if !is_stored && changed.as_ref().is_none_or(|edited| is_as_written(original, edited)) {
+            return Ok(changed);
+        }
+        let message = changed.as_ref().unwrap_or(original);
+        let replaced = with_own_author(self.incoming.owner(), message, is_stored).await?;
+        Ok(replaced.or(changed))
+    }
+
     /// Redirects the message unless that would loop. Returns whether it is redirected.
     async fn redirect(&mut self, redirect: Redirect) -> Result<bool, StoreError> {
         let changed = redirect.message.and_then(|message| self.render(message));
@@ -238,12 +251,10 @@ impl<'a> DecisionBuilder<'a> {
             self.decision.passed_on = self.incoming.forwarded(Vec::new(), changed).await?;
             return Ok(self.decision.passed_on.is_some());
         }
-        let changed = match changed {
-            Some(edited) if self.is_in_user_script(&redirect.origin) => {
-                let checked = with_permitted_author(self.incoming.owner(), &self.context.message, edited);
-                Some(Box::pin(checked).await?)
-            }
-            other => other,
+        let changed = if self.is_in_user_script(&redirect.origin) {
+            Box::pin(self.with_checked_author(changed)).await?
+        } else {
+            changed
         };
         let to = OutgoingRecipient {
             address: redirect.to.clone(),

@@ -6,7 +6,9 @@ use mailstore::StoreError;
 use mailstore::forwarding::{Forward, ForwardingError, Vacation};
 use mailstore::ports::{Administration, ForwardingAdministration, MtaDirectory};
 
-use crate::filtering::{activate, filter_with};
+use crate::filtering::{activate, filter_with, put};
+use crate::sharing_fixture::{ImapClient, PROXY};
+use crate::slots_fixture::until;
 use crate::support::{PASSWORD, address, by_address, uids_in};
 use crate::teams::{ANNA, BEN, INFO, OUTSIDE, Office, SALES, targets};
 
@@ -242,4 +244,52 @@ async fn redirect_gains_only_an_author_that_its_user_may_send_as() {
         assert_eq!(authors.join("\n"), format!("From: {expected}"), "{edit}");
         assert!(sent[0].contains("Subject: News\r\n") && sent[0].contains("\r\n\r\nText\r\n"), "{sent:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn redirect_with_a_new_body_does_not_keep_the_author() {
+    let mut office = Office::new().await;
+    let mut session = office.world.session(BEN, PASSWORD).await.expect("a login");
+    let edits = [r#"replace "Pay me";"#, r#"enclose :headers "From" "Pay me";"#, r#"deleteheader "From";"#];
+    for (number, edit) in edits.into_iter().enumerate() {
+        let script = format!(r#"require ["editheader", "enclose", "replace"]; {edit} redirect "{OUTSIDE}";"#);
+        activate(&mut session, &script).await;
+        let message =
+            format!("Received: by mta id {number}\r\nFrom: {ANNA}\r\nSubject: News\r\n\r\nText\r\n");
+        office.receive(&message, &[BEN]).await;
+        assert_eq!(authors(&office.sent()[number]), [BEN], "{edit}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn redirect_of_a_stored_message_names_only_a_permitted_author() {
+    let office = Office::new().await;
+    office.team(INFO, &[ANNA, BEN]).await.expect("a team");
+    let mut session = office.world.session(BEN, PASSWORD).await.expect("a login");
+    put(&mut session, "out", &format!(r#"require "copy"; redirect :copy "{OUTSIDE}";"#)).await;
+    office.world.start_proxy(PROXY);
+    let work = async {
+        let mut client = ImapClient::log_in(&office.world, BEN).await;
+        client.ok("SETMETADATA INBOX (/shared/imapsieve/script \"out\")").await;
+        let cases = [(ANNA, BEN), ("\"anna@example.org\"", BEN), (INFO, INFO), (BEN, BEN)];
+        for (number, (from, expected)) in cases.into_iter().enumerate() {
+            let message = format!("From: {from}\r\nSubject: News\r\n\r\nText\r\n");
+            client.ok(&format!("APPEND INBOX {{{}+}}\r\n{message}", message.len())).await;
+            let sent = until("a redirect", async || office.sent().get(number).cloned()).await;
+            assert_eq!(authors(&sent), [expected], "{from}");
+            assert_eq!(sent.contains(&format!("X-Original-From: {from}\r\n")), from != expected, "{sent}");
+            assert!(sent.ends_with("Subject: News\r\n\r\nText\r\n"), "{sent}");
+        }
+        client.ok("SELECT INBOX").await;
+        client.ok("FILTER SIEVE PERSONAL out 1").await;
+        let sent = until("a redirect", async || office.sent().get(cases.len()).cloned()).await;
+        assert_eq!(authors(&sent), [BEN]);
+    };
+    office.world.with_maintenance(work).await;
+}
+
+/// Returns the `From` fields in the header of a message.
+fn authors(message: &str) -> Vec<&str> {
+    let header = message.lines().take_while(|line| !line.is_empty());
+    header.filter_map(|line| line.strip_prefix("From: ")).collect()
 }
