@@ -54,7 +54,7 @@ pub use forwarding::{forwarding, team_targets, vacation_state};
 pub use history::{history, is_history_overdue};
 pub(crate) use history::{history_rings, name_app_password, tallies};
 pub(crate) use imapsieve_event::has_other_imapsieve_script;
-pub use imapsieve_event::{has_imapsieve_events, imapsieve_script, next_imapsieve_event};
+pub use imapsieve_event::{has_imapsieve_events, imapsieve_script, imapsieve_scripts, next_imapsieve_event};
 pub use import::{import_status, imported, imported_from_elsewhere, uidls};
 pub(crate) use import::{is_in_use, is_mailbox_in_use, origins_of};
 pub(crate) use inventory::passing_annotations;

@@ -2,6 +2,7 @@
 
 use imap_wire::response::{Condition, ResponseCode};
 pub(crate) use logins::log_error as log;
+use mailstore::forwarding::ForwardingError;
 use mailstore::limits::ANNOTATION_BYTES_MAX;
 use mailstore::name::NameError;
 use mailstore::{ReachedLimit, Rejection, StoreError};
@@ -76,6 +77,10 @@ fn rejected(rejection: &Rejection) -> (ResponseCode<'static>, &'static str) {
             (ResponseCode::MetadataMaxSize(ANNOTATION_BYTES_MAX as u64), "The value is too long")
         }
         Rejection::TooManyAnnotations => (ResponseCode::MetadataTooMany, "No room for more annotations"),
+        Rejection::Forwarding(ForwardingError::NoSmarthost) => (
+            ResponseCode::Cannot,
+            "This server is not set up to send mail, so a script cannot redirect or notify",
+        ),
         Rejection::NotPermitted | Rejection::Border(_) | Rejection::Forwarding(_) | Rejection::Members(_) => {
             (ResponseCode::NoPerm, "The owner of the mailbox does not permit this")
         }

@@ -328,6 +328,11 @@ impl Node {
             (Subject::Account(account), Command::Script(_) | Command::Import(ImportCommand::Script(_))) => {
                 Some(*account)
             }
+            (Subject::Account(account), _)
+                if crate::stranded_mail::chosen_imapsieve_script(&command).is_some() =>
+            {
+                Some(*account)
+            }
             _ => retargeted,
         };
         let reply = self.propose_logged(subject, request, command, by).await?;

@@ -274,6 +274,9 @@ impl Node {
         if let Command::Account(AccountCommand::SetLimits(limits)) = command {
             return self.set_limits(caller.owner, limits).await;
         }
+        if let Some(name) = crate::stranded_mail::chosen_imapsieve_script(&command) {
+            Box::pin(self.delivery.inbound.check_imapsieve_script(caller.owner, &name)).await?;
+        }
         let source = SpamTraining::source(&command);
         let command = self.delivery.imapsieve.with_event_context(caller.owner, caller.actor, command).await?;
         let inline_blobs = self.accept_contents(caller, contents).await?;

@@ -7,11 +7,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use account_store::names_script;
 use delivery::{AccountQueue, find_queues};
 use futures::future::BoxFuture;
 use mailstore::account::AccountState;
-use mailstore::command::Subject;
+use mailstore::command::{Command, MailboxCommand, Subject};
 use mailstore::forwarding::Forwarding;
+use mailstore::script::ScriptName;
 use mailstore::target::Binding;
 use mailstore::{StoreError, TableError};
 use mailstore_engine::read;
@@ -130,11 +132,11 @@ impl Node {
             Finding::BlockedSender if self.delivery.outbox.has_smarthost() => None,
             Finding::BlockedSender => {
                 let found = self.store.query_group(group, subject, |rows| {
-                    Ok((read::account(rows)?, read::forwarding(rows)?, read::scripts(rows)?.active))
+                    Ok((read::account(rows)?, read::forwarding(rows)?, running_scripts(rows)?))
                 });
-                let (owner, forwarding, script) = found.await?;
+                let (owner, forwarding, scripts) = found.await?;
                 let mut sends = needs_smarthost(&forwarding);
-                if let Some(script) = script {
+                for script in scripts {
                     sends |= self.delivery.inbound.script_sends(account, &script).await?;
                 }
                 owner.filter(|owner| sends && !matches!(owner.state, AccountState::Removed { .. }))
@@ -149,7 +151,23 @@ pub(crate) fn is_team_with_mail(rows: &dyn ReadRows) -> Result<bool, TableError>
 }
 
 pub(crate) fn may_need_smarthost(rows: &dyn ReadRows) -> Result<bool, TableError> {
-    Ok(read::scripts(rows)?.active.is_some() || needs_smarthost(&read::forwarding(rows)?))
+    Ok(!running_scripts(rows)?.is_empty() || needs_smarthost(&read::forwarding(rows)?))
+}
+
+/// Returns the active script and those of IMAPSIEVE.
+fn running_scripts(rows: &dyn ReadRows) -> Result<BTreeSet<ScriptName>, TableError> {
+    let mut names = read::imapsieve_scripts(rows)?;
+    names.extend(read::scripts(rows)?.active);
+    Ok(names)
+}
+
+/// Returns the script that a command names for IMAPSIEVE.
+pub(crate) fn chosen_imapsieve_script(command: &Command) -> Option<ScriptName> {
+    let Command::Mailbox(MailboxCommand::Annotate(annotate)) = command.without_context() else {
+        return None;
+    };
+    let name = annotate.changes.iter().find(|change| names_script(change))?.value.as_ref()?;
+    ScriptName::parse(std::str::from_utf8(name).ok()?)
 }
 
 fn needs_smarthost(forwarding: &Forwarding) -> bool {

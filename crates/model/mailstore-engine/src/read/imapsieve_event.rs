@@ -1,5 +1,7 @@
 //! IMAPSIEVE events and scripts (RFC 6785).
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
 use super::ReadError;
@@ -11,6 +13,7 @@ use crate::rows::ReadRows;
 use mailstore::annotation::EntryName;
 use mailstore::ids::{AccountId, MailboxId};
 use mailstore::imapsieve_event::{IMAPSIEVE_SCRIPT_ENTRY, ImapSieveEvent};
+use mailstore::script::ScriptName;
 
 /// Returns whether the account has pending IMAPSIEVE events.
 pub fn has_imapsieve_events(rows: &dyn ReadRows) -> Result<bool, ReadError> {
@@ -41,6 +44,24 @@ pub fn imapsieve_script(rows: &dyn ReadRows, mailbox: MailboxId) -> Result<Optio
         }
     }
     Ok(None)
+}
+
+/// Returns the IMAPSIEVE scripts that the server's annotation and those of the mailboxes name. They need not exist.
+pub fn imapsieve_scripts(rows: &dyn ReadRows) -> Result<BTreeSet<ScriptName>, ReadError> {
+    let mut names = BTreeSet::new();
+    if !counters(rows)?.is_some_and(|counters| counters.has_imapsieve_script) {
+        return Ok(names);
+    }
+    for range in [key::annotations_of(None), key::annotations_of_mailboxes()] {
+        scan(rows, &range, &mut |key, row| {
+            if AnnotationKey::read(key)?.entry.as_str() == IMAPSIEVE_SCRIPT_ENTRY {
+                let name = raw_value::decode(row)?;
+                names.extend(std::str::from_utf8(&name).ok().and_then(ScriptName::parse));
+            }
+            Ok(true)
+        })?;
+    }
+    Ok(names)
 }
 
 /// Returns whether another mailbox, or the server, names an IMAPSIEVE script.

@@ -61,6 +61,22 @@ impl Inbound {
         Ok(())
     }
 
+    /// As [`check_activation`](Self::check_activation), for a script that an annotation is about to name for IMAPSIEVE.
+    ///
+    /// # Errors
+    /// [`ForwardingError::NoSmarthost`], or a storage error.
+    pub async fn check_imapsieve_script(
+        &self,
+        account: AccountId,
+        name: &ScriptName,
+    ) -> Result<(), StoreError> {
+        if !self.outbox.has_smarthost() && self.script_sends(account, name).await? {
+            tracing::info!(%account, "refused an IMAPSIEVE script that sends mail, because `submission.smarthost` is not set");
+            return Err(ForwardingError::NoSmarthost.into());
+        }
+        Ok(())
+    }
+
     /// Returns whether a script of an account, or one that it includes, can send mail.
     pub async fn script_sends(&self, account: AccountId, name: &ScriptName) -> Result<bool, StoreError> {
         match self.filter.sieve() {
