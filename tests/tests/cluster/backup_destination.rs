@@ -76,7 +76,10 @@ fn new_installation_does_not_wait_for_a_backup_without_accounts() {
     let mut erased = Server::start_process(options());
     erased.admin_ok(&["backup"]);
     erased.stop();
-    await_status(&Server::start_process(options()), "All is well");
+    let new = Server::start_process(options());
+    await_status(&new, "it has no account yet, and defers all mail");
+    let doctor = new.admin_ok(&["doctor"]);
+    assert!(!doctor.contains("All is well"), "{doctor}");
 }
 
 #[test]

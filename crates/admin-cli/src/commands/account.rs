@@ -179,9 +179,9 @@ pub(crate) async fn run(
                     limits,
                     idempotency_key: None,
                 };
-                let unhosted = domain::UnhostedDomains::of(&[&address], service).await;
+                let unhosted = admin_access::UnhostedDomains::of(&[&address], service).await;
                 let id = service.shared_account_add(account).await?;
-                unhosted.report(service, console).await;
+                domain::report_hosted(unhosted, service, console).await;
                 return print_added(&address, id, format, console);
             }
             let account = AccountAdd {
@@ -366,9 +366,9 @@ async fn add(
     let address = account.address.clone();
     let secret = account.secret.clone();
     let warning = PasswordWarning::of(&secret, &AccountSelector::Address(address.clone()));
-    let unhosted = domain::UnhostedDomains::of(&[&address], service).await;
+    let unhosted = admin_access::UnhostedDomains::of(&[&address], service).await;
     let id = service.account_add(account).await;
-    unhosted.report(service, console).await;
+    domain::report_hosted(unhosted, service, console).await;
     let id = id.map_err(|error| explain_secret_error(error, &secret))?;
     print_added(&address, id, format, console)?;
     warning.print(address.as_str(), format, console)

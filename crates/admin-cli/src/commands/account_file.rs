@@ -14,7 +14,7 @@ use serde_json::json;
 
 use self::row::{Outcome, Row};
 use super::account::PasswordWarning;
-use super::domain::UnhostedDomains;
+use super::domain::report_hosted;
 use super::read;
 use crate::account_file::{self, FileOptions, Line};
 use crate::arguments::size::parse_size;
@@ -96,10 +96,10 @@ pub(super) async fn add(
     let mut count = Totals::default();
     let accounts = file.lines.iter().filter_map(|line| line.account.as_ref().ok());
     let addresses: Vec<_> = accounts.map(|account| &account.address).collect();
-    let unhosted = UnhostedDomains::of(&addresses, service).await;
+    let unhosted = admin_access::UnhostedDomains::of(&addresses, service).await;
     let added = add_all(file.lines, limits, &mut count, service, console).await;
     if added.is_ok() {
-        unhosted.report(service, console).await;
+        report_hosted(unhosted, service, console).await;
     }
     // Report partial results even after a failure.
     print(&mut count, format, console)?;

@@ -21,7 +21,7 @@ use crate::error::CliError;
 use crate::output::list::list_all;
 use crate::output::table::{Align, Column, write_fields};
 use crate::output::{Format, confirm, json};
-pub(crate) use hosting::UnhostedDomains;
+pub(crate) use hosting::report_hosted;
 use settings::SettingArguments;
 
 /// Subcommands of `domain`.

@@ -7,7 +7,7 @@ use mailstore::ports::{AccountSelector, AclEntry, Administration};
 use mailstore::query::AccountInfo;
 use mailstore::rights::Rights;
 
-use super::domain::UnhostedDomains;
+use super::domain::report_hosted;
 use super::named;
 use crate::arguments::addresses::{AccountArgument, parse_new_address};
 use crate::console::Console;
@@ -37,9 +37,9 @@ pub(super) async fn run(
     let address = &arguments.address;
     // The rename reports any error itself.
     let before = service.account_show(account).await.ok();
-    let unhosted = UnhostedDomains::of(&[address], service).await;
+    let unhosted = admin_access::UnhostedDomains::of(&[address], service).await;
     service.account_rename(account, address.clone(), arguments.keep_aliases).await?;
-    unhosted.report(service, console).await;
+    report_hosted(unhosted, service, console).await;
     let mut warnings = Vec::new();
     if let Some(before) = before.filter(|before| before.account.address != *address) {
         let former = &before.account.address;

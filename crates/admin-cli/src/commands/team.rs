@@ -146,9 +146,9 @@ pub(crate) async fn run(
     let sentence = match command {
         TeamCommand::Add { address, targets } => {
             let targets = targets.read(console)?;
-            let unhosted = domain::UnhostedDomains::of(&[address], service).await;
+            let unhosted = admin_access::UnhostedDomains::of(&[address], service).await;
             let team = AccountSelector::Id(service.team_add(address.clone(), targets).await?);
-            unhosted.report(service, console).await;
+            domain::report_hosted(unhosted, service, console).await;
             format!("Added the team address {address}.{}", pending_note(&team, service).await)
         }
         TeamCommand::List { domain } => {

@@ -69,12 +69,21 @@ impl Diagnosis {
     #[must_use]
     pub fn verdict(&self) -> String {
         match self.problems.len() {
+            0 if self.is_empty() => {
+                "The server runs, but it has no account yet, and defers all mail.".to_owned()
+            }
             0 if self.state.topology.nodes.len() == 1 => {
                 "All is well. It has a single node, whose disk holds the only copy of the mail.".to_owned()
             }
             0 => "All is well.".to_owned(),
             count => format!("Found {}.", counted(count, "problem")),
         }
+    }
+
+    /// Returns whether the cluster defers all mail, because it has no account and no domain.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.running().any(|report| report.is_cluster_empty)
     }
 
     /// Estimates the share of the accounts that cannot log in or get mail, unless the node that reports may be cut off.

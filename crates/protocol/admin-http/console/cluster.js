@@ -48,7 +48,8 @@ function findingBoxes({ findings }) {
 }
 
 /** @param {Cluster} cluster */
-function allIsWell({ nodes }) {
+function allIsWell({ nodes, empty }) {
+  if (empty) return notice("warning", t`The server runs, but it has no account yet, and defers all mail.`);
   const single = nodes.length === 1 && t`It has a single node, whose disk holds the only copy of the mail.`;
   return notice("ok", element("strong", {}, t`All is well.`), " ", single);
 }

@@ -33,7 +33,7 @@ export function fill(parent, ...content) {
   parent.replaceChildren(...present(content));
 }
 
-/** Returns an element of page.html. @param {"banner" | "waiting" | "screen" | "announcement" | "site" | "languages"} id */
+/** Returns an element of page.html. @param {"banner" | "waiting" | "side-effect" | "screen" | "announcement" | "site" | "languages"} id */
 export function byId(id) {
   return /** @type {HTMLElement} */ (document.getElementById(id));
 }

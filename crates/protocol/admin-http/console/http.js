@@ -2,6 +2,7 @@
 
 import { base64, sentences } from "./format.js";
 import { t } from "./language.js";
+import { noteHostedDomain } from "./notices.js";
 import { Problem } from "./problems.js";
 import { current } from "./roles.js";
 import { BASE_URL } from "./site.js";
@@ -43,6 +44,8 @@ export async function send(headers, method, path, body) {
   }).catch(lost);
   const replacement = response.headers.get("facteur-ticket");
   if (replacement && isAction) keepReplacement(headers.authorization, replacement);
+  const hosted = response.headers.get("facteur-hosted-domain");
+  if (hosted) noteHostedDomain(hosted);
   if (response.ok) return response.status === 204 ? null : response.json().catch(lost);
   // A reverse proxy's errors are not JSON.
   const problem = await response.json().catch(() => (response.status >= 500 ? lost() : { code: "refused" }));

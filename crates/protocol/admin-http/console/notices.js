@@ -8,6 +8,7 @@ import { t } from "./language.js";
 /** @typedef {"" | "ok" | "warning" | "problem"} Mood */
 
 const ANNOUNCEMENT_MS = 8000;
+const SIDE_EFFECT_MS = 60_000;
 
 /** @param {Content[]} content */
 export function paragraph(...content) {
@@ -44,6 +45,13 @@ export function announce(text) {
   const shown = notice("ok", text);
   fill(byId("announcement"), shown);
   setTimeout(() => shown.remove(), ANNOUNCEMENT_MS);
+}
+
+/** Has a place of its own, because the change that caused it is announced too. @param {string} domain */
+export function noteHostedDomain(domain) {
+  const shown = notice("warning", t`${domain} is now a hosted domain: all its mail is delivered here.`);
+  fill(byId("side-effect"), shown);
+  setTimeout(() => shown.remove(), SIDE_EFFECT_MS);
 }
 
 /** Marks a list that was requested with `partial`. @param {{partial?: boolean}?} page */

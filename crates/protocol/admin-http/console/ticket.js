@@ -66,6 +66,7 @@ export function dropLogin() {
   current.login = null;
   closeDialogs();
   fill(byId("announcement"));
+  fill(byId("side-effect"));
   fill(byId("screen"));
   render();
 }

@@ -63,7 +63,7 @@
 /**
  * @typedef {{findings: {text: string, advice: string, command: string, on: string?}[], nodes: StorageNode[],
  *   proxies: number, groups: number, mail_bytes: number?, queued_mail: number?, unavailable_percent: number?,
- *   moves: {group: number, from: string?, to: string?, mail_bytes: number?}[],
+ *   empty: boolean, moves: {group: number, from: string?, to: string?, mail_bytes: number?}[],
  *   splits: {group: number, new_group: number?, slots_left: number, waits_because: string?}[],
  *   backup: {age_seconds: number?, failing: boolean}?, second_site: {name: string, lag_seconds: number?}?}} Cluster
  */

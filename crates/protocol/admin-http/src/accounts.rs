@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use admin_access::Guard;
+use admin_access::{Guard, UnhostedDomains};
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::header::LOCATION;
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::IntoResponse;
+use axum::response::{AppendHeaders, IntoResponse};
 use mailstore::account::AccountState;
 use mailstore::address::Address;
 use mailstore::forwarding::ForwardingError;
@@ -105,6 +105,15 @@ fn removed(detail: impl Into<String>) -> Problem {
     Problem::new(StatusCode::NOT_FOUND, "account_removed", detail)
 }
 
+/// Returns the header that names the domain which a new address has made hosted.
+pub(crate) async fn hosted_header(
+    unhosted: UnhostedDomains,
+    ports: &Guard,
+) -> AppendHeaders<Vec<(&'static str, String)>> {
+    let names = unhosted.now_hosted(ports).await;
+    AppendHeaders(names.iter().map(|name| ("facteur-hosted-domain", name.to_string())).collect())
+}
+
 fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
     let parse = |value: &axum::http::HeaderValue| {
         let key = value.to_str().ok().filter(|key| (1..=KEY_BYTES_MAX).contains(&key.len()));
@@ -150,6 +159,7 @@ async fn create_account(
     let idempotency_key = idempotency_key(&headers)?;
     // A repetition waits for the request that it repeats.
     let _lock = shared.locks.lock(address.clone()).await;
+    let unhosted = UnhostedDomains::of(&[&address], &ports).await;
     let id = if new.members.is_empty() {
         let add = AccountAdd {
             address,
@@ -173,7 +183,8 @@ async fn create_account(
         ports.shared_account_add(add).await?
     };
     let account = Account::from(ports.account_show(&AccountSelector::Id(id)).await?);
-    Ok((StatusCode::CREATED, [(LOCATION, format!("/v1/accounts/{id}"))], Json(account)))
+    let hosted = hosted_header(unhosted, &ports).await;
+    Ok((StatusCode::CREATED, [(LOCATION, format!("/v1/accounts/{id}"))], hosted, Json(account)))
 }
 
 /// Show an account
@@ -254,10 +265,11 @@ async fn rename_account(
     Admin(ports): Admin,
     Path(path): Path<AccountPath>,
     Body(new): Body<NewAddress>,
-) -> Result<StatusCode, Problem> {
+) -> Result<impl IntoResponse, Problem> {
     let address = input::new_address("address", &new.address)?;
+    let unhosted = UnhostedDomains::of(&[&address], &ports).await;
     ports.account_rename(&path.selector()?, address, new.keep_aliases).await?;
-    Ok(StatusCode::NO_CONTENT)
+    Ok((StatusCode::NO_CONTENT, hosted_header(unhosted, &ports).await, ()))
 }
 
 /// Change the quota of an account

@@ -51,6 +51,8 @@ pub struct ClusterOverview {
     pub unchecked: Vec<String>,
     /// The estimated share of the accounts that cannot log in or get mail; `null` if this node misses most others, and cannot tell.
     pub unavailable_percent: Option<u8>,
+    /// Whether the cluster defers all mail, because it has no account and no domain.
+    pub empty: bool,
     /// The storage nodes.
     pub nodes: Vec<NodeOverview>,
     /// The number of proxies that report.

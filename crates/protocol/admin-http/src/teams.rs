@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use admin_access::Guard;
+use admin_access::{Guard, UnhostedDomains};
 use axum::Json;
 use axum::extract::{Path, Query};
 use axum::http::StatusCode;
@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
+use crate::accounts::hosted_header;
 use crate::callers::Admin;
 use crate::input::{self, Body, DomainPath, Paging, present};
 use crate::problem::Problem;
@@ -136,6 +137,7 @@ pub(crate) fn routes() -> Routes {
 async fn create_team(Admin(ports): Admin, Body(new): Body<NewTeam>) -> Result<impl IntoResponse, Problem> {
     let address = input::new_address("address", &new.address)?;
     let targets = input::targets("targets", &new.targets, TEAM_TARGETS_MAX)?;
+    let unhosted = UnhostedDomains::of(&[&address], &ports).await;
     let (status, team) = match ports.team_add(address.clone(), targets.clone()).await {
         Ok(id) => (StatusCode::CREATED, shown(&ports, &AccountSelector::Id(id)).await?),
         Err(taken @ StoreError::Rejected(Rejection::AddressTaken)) => {
@@ -145,7 +147,8 @@ async fn create_team(Admin(ports): Admin, Body(new): Body<NewTeam>) -> Result<im
         }
         Err(error) => return Err(error.into()),
     };
-    Ok((status, [(LOCATION, format!("/v1/teams/{}", team.id))], Json(team)))
+    let hosted = hosted_header(unhosted, &ports).await;
+    Ok((status, [(LOCATION, format!("/v1/teams/{}", team.id))], hosted, Json(team)))
 }
 
 /// Show a team address

@@ -45,6 +45,7 @@ impl Status {
             RecipientRefusal::NoSpace => insufficient_storage(),
             RecipientRefusal::Temporary => try_later(),
             RecipientRefusal::Undecided => undecided(),
+            RecipientRefusal::NoAccounts => no_accounts(),
         }
     }
 
@@ -215,6 +216,10 @@ fn undecided() -> Reply {
     Reply::new(ReplyCode::LOCAL_ERROR, Enhanced::SYSTEM, text)
 }
 
+fn no_accounts() -> Reply {
+    Reply::new(ReplyCode::LOCAL_ERROR, Enhanced::SYSTEM, "This server has no accounts yet, try again later")
+}
+
 fn try_later() -> Reply {
     Reply::new(ReplyCode::LOCAL_ERROR, Enhanced::SYSTEM, "Storage is not available now, try again later")
 }
@@ -260,6 +265,7 @@ mod tests {
         check(&STATUS.refusal(&RecipientRefusal::NoSpace), "452 4.3.1 ");
         check(&STATUS.refusal(&RecipientRefusal::Temporary), "451 4.3.0 ");
         check(&STATUS.refusal(&RecipientRefusal::Undecided), "451 4.3.0 ");
+        check(&STATUS.refusal(&RecipientRefusal::NoAccounts), "451 4.3.0 This server has no accounts");
         check(&STATUS.failure(&Failure::TooLarge), "552 5.3.4 ");
         check(&STATUS.failure(&Failure::Loop), "554 5.4.6 ");
         check(&STATUS.delivered(&DeliveryOutcome::Loop), "550 5.4.6 Mail forwarding loop");

@@ -40,9 +40,10 @@ impl From<RecipientStatus> for Outcome {
         match status {
             RecipientStatus::Exists => Self::Ok,
             RecipientStatus::OverQuota | RecipientStatus::Unknown => Self::Refused,
-            RecipientStatus::Unavailable | RecipientStatus::Undecided | RecipientStatus::TimedOut => {
-                Self::Unavailable
-            }
+            RecipientStatus::Unavailable
+            | RecipientStatus::NoAccounts
+            | RecipientStatus::Undecided
+            | RecipientStatus::TimedOut => Self::Unavailable,
         }
     }
 }
@@ -155,6 +156,7 @@ impl Lookups {
             Ok(Err(RecipientRefusal::Unknown)) => RecipientStatus::Unknown,
             Ok(Err(RecipientRefusal::Temporary)) => RecipientStatus::Unavailable,
             Ok(Err(RecipientRefusal::Undecided)) => RecipientStatus::Undecided,
+            Ok(Err(RecipientRefusal::NoAccounts)) => RecipientStatus::NoAccounts,
             Err(_) => RecipientStatus::TimedOut,
         }
     }

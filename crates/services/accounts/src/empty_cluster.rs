@@ -7,8 +7,11 @@ use mailstore::StoreError;
 use mailstore::address::Address;
 use mailstore::backend::DefaultBackends;
 use mailstore::domain::DomainName;
+use mailstore::ports::RecipientRefusal;
+use router::log_outage;
 
 use crate::AccountRouter;
+use crate::recipients::temporary;
 
 const EMPTY: StoreError = StoreError::unavailable(
     "the cluster has no account and no domain; deferring mail instead of bouncing it",
@@ -16,9 +19,13 @@ const EMPTY: StoreError = StoreError::unavailable(
 
 impl AccountRouter {
     /// Fails if the cluster [is empty](Self::is_empty), so that mail for this unknown address is deferred.
-    pub(crate) async fn check_not_empty(&self, address: Option<Address>) -> Result<(), StoreError> {
+    pub(crate) async fn check_not_empty(&self, address: Option<Address>) -> Result<(), RecipientRefusal> {
         let name = address.as_ref().and_then(DomainName::of);
-        if Box::pin(self.is_empty(name)).await? { Err(EMPTY) } else { Ok(()) }
+        if !Box::pin(self.is_empty(name)).await.map_err(temporary)? {
+            return Ok(());
+        }
+        log_outage(&EMPTY);
+        Err(RecipientRefusal::NoAccounts)
     }
 
     /// Returns whether the cluster has no account, domain, identity source or default backend, and this process has never seen one.

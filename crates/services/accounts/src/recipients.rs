@@ -77,7 +77,8 @@ impl AccountRouter {
                 match (awaited, purpose) {
                     (Ok(()), Purpose::Delivery(_)) => {
                         self.check_confirmed(sent.catch_all()).await.map_err(temporary)?;
-                        self.check_not_empty(sent.catch_all()).await
+                        self.check_not_empty(sent.catch_all()).await?;
+                        Ok(())
                     }
                     (Ok(()), Purpose::Routing) => self.check_confirmed(sent.catch_all()).await,
                     (awaited, _) => awaited,

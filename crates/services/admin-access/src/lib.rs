@@ -10,6 +10,7 @@ mod calls;
 mod cluster_changes;
 mod details;
 mod guard;
+mod hosting;
 mod issued_tokens;
 mod owners;
 mod policy;
@@ -20,6 +21,7 @@ pub mod tokens;
 
 pub use cluster_changes::audit_cluster_change;
 pub use guard::{Guard, Ports};
+pub use hosting::UnhostedDomains;
 pub use issued_tokens::{TokenError, TokenStore, visible_tokens};
 pub use owners::{TicketRefusal, TicketUse};
 pub use policy::Authority;

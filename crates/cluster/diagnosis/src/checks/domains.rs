@@ -11,7 +11,9 @@ const NAMED_MAX: usize = 20;
 
 /// A new cluster looks the same as one that has lost its volume, so this is advice and no problem.
 pub(super) fn empty_cluster(cluster: &Diagnosis) -> Option<Problem> {
-    cluster.running().find(|report| report.is_cluster_empty)?;
+    if !cluster.is_empty() {
+        return None;
+    }
     let text =
         "there is no account and no domain yet, so mail for every recipient is deferred instead of bounced";
     let advice = "If this server has had accounts, it runs on the wrong volume or data directory: stop it, and start it with the \

@@ -82,7 +82,8 @@ fn garbage_and_scrub_are_shown_without_being_problems() {
 fn empty_cluster_is_explained_once_without_failing() {
     let diagnosis =
         after(|_, processes| processes.iter_mut().for_each(|process| process.is_cluster_empty = true));
-    assert_eq!(diagnosis.verdict(), "All is well.");
+    assert!(diagnosis.problems.is_empty());
+    assert_eq!(diagnosis.verdict(), "The server runs, but it has no account yet, and defers all mail.");
     let [advice] = &diagnosis.advice()[..] else { panic!("not one finding") };
     assert!(advice.text.contains("deferred instead of bounced"), "{}", advice.text);
 }

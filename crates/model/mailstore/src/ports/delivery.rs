@@ -43,6 +43,8 @@ pub enum RecipientRefusal {
     Temporary,
     /// 451 4.3.0: the identity source is unreachable, or does not show whose the address is.
     Undecided,
+    /// 451 4.3.0: the cluster has no account and no domain, and may have started on the wrong volume.
+    NoAccounts,
 }
 
 /// The envelope of a delivery, for the message's trace header and for Sieve.

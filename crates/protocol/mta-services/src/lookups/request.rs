@@ -51,6 +51,8 @@ enum Form {
 
 /// The text for [`RecipientStatus::Undecided`].
 const UNDECIDED: &str = "The user directory cannot confirm this address now (no storage fault)";
+/// The text for [`RecipientStatus::NoAccounts`].
+const NO_ACCOUNTS: &str = "The mail server has no accounts yet";
 
 /// The status of a recipient.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -65,6 +67,8 @@ pub(crate) enum RecipientStatus {
     Unavailable,
     /// The identity source is unreachable, or does not show whose the address is.
     Undecided,
+    /// The cluster has no account and no domain.
+    NoAccounts,
     /// Storage timed out.
     TimedOut,
 }
@@ -108,6 +112,7 @@ impl LookupRequest {
                 }
                 RecipientStatus::Unknown => "500 There is no such recipient\n".to_owned(),
                 RecipientStatus::Undecided => format!("400 {UNDECIDED}\n"),
+                RecipientStatus::NoAccounts => format!("400 {NO_ACCOUNTS}\n"),
                 RecipientStatus::Unavailable | RecipientStatus::TimedOut => {
                     "400 Mail storage is not available\n".to_owned()
                 }
@@ -120,6 +125,7 @@ impl LookupRequest {
                 | RecipientStatus::Unknown
                 | RecipientStatus::Unavailable
                 | RecipientStatus::Undecided
+                | RecipientStatus::NoAccounts
                 | RecipientStatus::TimedOut => "action=dunno\n\n".to_owned(),
             },
         }
@@ -134,6 +140,7 @@ impl RecipientStatus {
             Self::Unknown => "NOTFOUND ".to_owned(),
             Self::Unavailable => "TEMP Mail storage is not available".to_owned(),
             Self::Undecided => format!("TEMP {UNDECIDED}"),
+            Self::NoAccounts => format!("TEMP {NO_ACCOUNTS}"),
             Self::TimedOut => "TIMEOUT Mail storage does not answer".to_owned(),
         })
     }
@@ -144,7 +151,7 @@ impl RecipientStatus {
             Self::Exists => "found",
             Self::OverQuota => "over-quota",
             Self::Unknown => "unknown",
-            Self::Unavailable | Self::Undecided | Self::TimedOut => "unavailable",
+            Self::Unavailable | Self::Undecided | Self::NoAccounts | Self::TimedOut => "unavailable",
         }
     }
 }

@@ -19,6 +19,7 @@ pub(super) fn of(cluster: &Diagnosis, shows_causes: bool) -> ClusterOverview {
         findings: findings.collect(),
         unchecked: Vec::new(),
         unavailable_percent: cluster.unavailable_percent(),
+        empty: cluster.is_empty(),
         nodes: nodes(cluster),
         proxies: cluster.running().filter(|process| process.has_role("proxy")).count(),
         groups: groups().count(),

@@ -244,7 +244,7 @@ fn refused(refusal: RecipientRefusal) -> RecipientResult {
         RecipientRefusal::Unknown => RecipientResult::Refused(Refusal::local("5.1.1")),
         RecipientRefusal::OverQuota => RecipientResult::Deferred(Refusal::local("4.2.2")),
         RecipientRefusal::Undecided => RecipientResult::Deferred(Refusal::local(UNCONFIRMED)),
-        RecipientRefusal::NoSpace | RecipientRefusal::Temporary => deferred(),
+        RecipientRefusal::NoSpace | RecipientRefusal::Temporary | RecipientRefusal::NoAccounts => deferred(),
     }
 }
 
