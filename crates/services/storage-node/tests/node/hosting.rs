@@ -1,5 +1,7 @@
 //! Only an administrator's act makes a domain hosted, and a mistyped address does not do so for good.
 
+mod model;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -172,7 +174,7 @@ async fn configured_domain_or_identity_source_keeps_the_hosting() {
 #[tokio::test(start_paused = true)]
 async fn only_a_cluster_without_any_user_defers_unknown_recipients() {
     for (first, refusal) in [
-        ("nothing", RecipientRefusal::Temporary),
+        ("nothing", RecipientRefusal::NoAccounts),
         ("source", RecipientRefusal::Unknown),
         ("domain", RecipientRefusal::Unknown),
         ("login without a domain", RecipientRefusal::Unknown),

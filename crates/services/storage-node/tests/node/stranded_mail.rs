@@ -1,5 +1,7 @@
 //! Accepted mail has a way out, and what has none is refused or reported.
 
+mod model;
+
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -134,6 +136,27 @@ async fn script_that_sends_is_not_activated_without_a_smarthost() {
     assert_eq!(office.router.script_list(&anna).await.expect("a list").active, None);
     // Roundcube disables a rule like this.
     activate(&mut session, &format!("if false # true\r\n{{ {REDIRECT} }}")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn imapsieve_script_that_sends_is_refused_or_reported_without_a_smarthost() {
+    let mut office = Office::with(|machine| machine.smarthost = None).await;
+    let mut session = office.world.session(ANNA, PASSWORD).await.expect("a login");
+    let choose = "SETMETADATA INBOX (/shared/imapsieve/script \"out\")";
+    office.world.start_proxy(PROXY);
+    let mut client = ImapClient::log_in(&office.world, ANNA).await;
+    put(&mut session, "out", REDIRECT).await;
+    let (_, answer) = client.ask(choose).await;
+    assert!(answer.starts_with("NO [CANNOT] This server is not set up to send mail"), "{answer}");
+    put(&mut session, "out", "keep;").await;
+    client.ok(choose).await;
+    put(&mut session, "out", REDIRECT).await;
+    for _start in 0..2 {
+        office.wait(MINUTE).await;
+        assert_eq!(office.world.first_running().node.blocked_senders(), [ANNA]);
+        office.world.kill("node-1").await;
+        office.world.boot("node-1").await.expect("the node restarts");
+    }
 }
 
 #[tokio::test(start_paused = true)]
