@@ -1,4 +1,4 @@
-# OpenTelemetry Collector configuration for Facteur; see docs/operate/opentelemetry.md.
+# OpenTelemetry Collector configuration for Facteur; see docs/operate/monitoring.md.
 #
 #   otelcol --config deploy/otel-collector.yaml
 

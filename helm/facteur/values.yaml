@@ -43,7 +43,7 @@ storage:
   # PersistentVolumeClaim for `facteur salvage`, mounted at /salvage. While it is set, rolling updates pause: delete the
   # pod that is to mount it.
   salvageClaim: ""
-  # Volume size of each storage node, such as "100Gi". Immutable in the StatefulSet; docs/install/kubernetes-scaling.md describes
+  # Volume size of each storage node, such as "100Gi". Immutable in the StatefulSet; docs/install/kubernetes-operations.md describes
   # volume expansion.
   size: 20Gi
   # StorageClass of the volumes; empty for the cluster default. They must complete an fsync within 10 ms. Network file
@@ -163,7 +163,7 @@ proxy:
 
 site:
   # Name of this release's data centre, for a cluster with a second site: lower-case letters, digits and hyphens. Install one
-  # release for each site; see docs/install/kubernetes.md. Setting it causes a rolling restart of the storage nodes.
+  # release for each site; see docs/install/kubernetes-operations.md. Setting it causes a rolling restart of the storage nodes.
   name: ""
   # Number of the first storage pod, and ID of its node. Immutable. 0 selects 1, and is rejected with `site.seeds`: give a
   # second site an ID that the first will not reach, such as 11.
@@ -300,7 +300,7 @@ networkPolicy:
   # traffic is allowed to and from them.
   peers: []
   # Additional egress rules. DNS, the storage nodes and the ports of the endpoints in `settings` are always allowed;
-  # docs/reference/kubernetes.md lists them.
+  # see "Network policies" in the README.
   extraEgress: []
 
 monitoring:

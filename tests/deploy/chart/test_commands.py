@@ -64,7 +64,8 @@ def test_install_commands_set_the_image(command: str) -> None:
 
 def test_pasting_the_recovery_page_deletes_no_data_volume() -> None:
     """Any node may have the last copy, so the reader has to name the lost one."""
-    page = (DOCS / "install/kubernetes-recovery.md").read_text()
+    page = (DOCS / "install/kubernetes-operations.md").read_text()
+    page = page[page.index("## Node and disk failures") :]
     assert set(re.findall(r"data-mail-facteur-storage-(\S+)", page)) == {"${LOST:?}"}
     assert "LOST=" not in page
 

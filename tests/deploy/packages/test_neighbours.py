@@ -136,7 +136,7 @@ def send_mail(podman: Podman, elsewhere: list[str], subject: str) -> None:
 def test_fail2ban_bans_password_guessing(
     podman: Podman, service: Machine, repository: Path, elsewhere: list[str]
 ) -> None:
-    service.follow(repository / "docs/reference/authentication-log.md", "fail2ban")
+    service.follow(repository / "docs/operate/logs.md", "fail2ban")
     podman.run(*elsewhere, "sh", "-c", GUESSES)
 
     def is_shut_out() -> None:

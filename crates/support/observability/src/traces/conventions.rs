@@ -28,7 +28,7 @@ pub const TRACE_ONLY_FIELDS: &[&str] = &[
     TRACEPARENT,
 ];
 
-/// Returns the kind of a span that is part of traces. `docs/operate/opentelemetry.md` lists them.
+/// Returns the kind of a span that is part of traces. `docs/operate/monitoring.md` lists them.
 pub fn kind_of(metadata: &Metadata<'_>) -> Option<SpanKind> {
     Some(match metadata.name() {
         "imap.command"

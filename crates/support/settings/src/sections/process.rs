@@ -75,7 +75,7 @@ section! {
 
 section! {
     /// Metrics, and export over OTLP. The standard `OTEL_*` variables apply where a setting is not given; see
-    /// `docs/operate/opentelemetry.md`.
+    /// `docs/operate/monitoring.md`.
     Telemetry = "telemetry" {
         /// URL of an OTLP collector, such as "http://collector:4317"; "https://" selects TLS. Empty disables the export.
         otlp_endpoint: Option<String> = "";
