@@ -109,6 +109,7 @@ impl<'a> Subject<'a> {
             AccountCommand::List(_) | AccountCommand::Migration(_) => Self::default(),
             AccountCommand::Show(account)
             | AccountCommand::Passwd { account, .. }
+            | AccountCommand::Convert { account, .. }
             | AccountCommand::Suspend(account)
             | AccountCommand::Resume(account)
             | AccountCommand::Remove { account, .. }

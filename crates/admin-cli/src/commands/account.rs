@@ -27,7 +27,7 @@ use super::migration::{self, MigrationCommand};
 use super::quota::{LimitArguments, given_limits, warn_of_zero, write_quota_cells};
 use super::rename::{self, RenameArguments};
 use super::support::{self, SupportCommand};
-use super::{domain, invalid, named};
+use super::{domain, invalid, member, named};
 use crate::arguments::addresses::{AccountArgument, parse_domain, parse_member, parse_new_address};
 use crate::arguments::consent::{Answer, ConsentArguments};
 use crate::arguments::examples;
@@ -79,6 +79,19 @@ pub enum AccountCommand {
         /// That user's login name, if the source does not find them by the address
         #[arg(long, value_name = "NAME", requires = "from_source", conflicts_with_all = ["hash", "password_stdin"])]
         login_name: Option<String>,
+    },
+    /// Turn a leaver's account into a shared one, which has members and no login
+    ///
+    /// The members get all its mail. Its password and sessions end, and so do its app passwords, forward, vacation reply, scripts
+    /// and grants, which are printed. `account passwd` gives it a login again.
+    Convert {
+        #[command(flatten)]
+        account: AccountArgument,
+        /// A user of the same domain to work in it and send as it; may be repeated
+        #[arg(long = "member", value_name = "ADDRESS", value_delimiter = ',', value_parser = parse_member)]
+        members: Vec<Address>,
+        #[command(flatten)]
+        consent: ConsentArguments,
     },
     /// Restrict logins by protocol and client network
     ///
@@ -207,6 +220,9 @@ pub(crate) async fn run(
             } else {
                 change_password(&account.account, secret, format, service, console).await
             }
+        }
+        AccountCommand::Convert { account, members, consent } => {
+            member::convert(&account.account, members, *consent, format, service, console).await
         }
         AccountCommand::Allow(arguments) => login::allow(arguments, format, service, console).await,
         AccountCommand::AppPassword(command) => login::app_password(command, format, service, console).await,
@@ -436,7 +452,7 @@ fn row(account: AccountView) -> [String; 10] {
         write_quota_cells(&account.quota);
     [
         account.address,
-        account.state.to_owned(),
+        if account.shared { format!("{}, shared", account.state) } else { account.state.to_owned() },
         storage,
         storage_limit,
         messages,
@@ -477,6 +493,9 @@ fn show(account: &AccountView, format: Format, console: &mut Console<'_>) -> Res
     fields.extend(account.last_login.clone().map(|time| ("Last login", time)));
     if account.last_use != account.last_login {
         fields.extend(account.last_use.clone().map(|time| ("Last use", time)));
+    }
+    if account.shared {
+        fields.push(("Kind", "shared; it has members and no login".to_owned()));
     }
     if account.from_source {
         fields.push(("Password", "in an identity source".to_owned()));

@@ -1,13 +1,16 @@
-//! `facteur member`.
+//! `facteur member`, and `facteur account convert`.
 
 use clap::{Args, Subcommand};
+use mailstore::account::AccountState;
 use mailstore::address::Address;
 use mailstore::members::MemberEntry;
-use mailstore::ports::Administration;
+use mailstore::plural::counted;
+use mailstore::ports::{AccountSelector, Administration};
 use serde::Serialize;
 
-use super::named;
+use super::{named, support};
 use crate::arguments::addresses::{AccountArgument, parse_member};
+use crate::arguments::consent::{Answer, ConsentArguments};
 use crate::console::Console;
 use crate::error::CliError;
 use crate::output::list::list_all;
@@ -75,6 +78,43 @@ pub(crate) async fn run(
     };
     changed?;
     confirm(format, console, &format!("Changed the members of {}.", named(account)))
+}
+
+/// Converts a user's account, and says what has ended.
+pub(super) async fn convert(
+    account: &AccountSelector,
+    members: &[Address],
+    consent: ConsentArguments,
+    format: Format,
+    service: &dyn Administration,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let name = named(account);
+    let before = service.account_show(account).await?.account;
+    consent.obtain(
+        console.prompt,
+        &format!("{name} will lose its login, its forward, scripts and grants, and its members will get all its mail."),
+        Answer::Open(&name),
+    )?;
+    let account = AccountSelector::Id(before.id);
+    let mut ended = service.account_convert(&account, members.to_vec()).await?;
+    // It does nothing for a shared account.
+    ended.recipients_per_hour = None;
+    if format == Format::Table {
+        let members = counted(service.member_list(&account).await?.len(), "member");
+        let rest = if ended.items.is_empty() { "" } else { " The following is disabled." };
+        writeln!(console.output, "Converted {name} into a shared account with {members}.{rest}")?;
+    }
+    if format == Format::Json || !ended.items.is_empty() {
+        support::print(ended.into(), format, console)?;
+    }
+    if before.state == AccountState::Suspended {
+        writeln!(
+            console.errors,
+            "warning: {name} is suspended, so its members can only read; run `facteur account resume {name}`"
+        )?;
+    }
+    Ok(())
 }
 
 fn view(entry: MemberEntry) -> MemberView {

@@ -121,7 +121,7 @@ async fn secure(
     secret.map_or(Ok(()), |secret| PasswordWarning::of(&secret, account).print(&name, format, console))
 }
 
-fn print(inventory: Inventory, format: Format, console: &mut Console<'_>) -> Result<(), CliError> {
+pub(super) fn print(inventory: Inventory, format: Format, console: &mut Console<'_>) -> Result<(), CliError> {
     if format == Format::Json {
         return Ok(json::write_value(console.output, &inventory)?);
     }

@@ -50,6 +50,9 @@ pub(crate) struct AccountView {
     /// The last login, open session or access by another user; omitted if none is recorded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) last_use: Option<String>,
+    /// Whether it has no login, and exists for its members; omitted if not.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) shared: bool,
     /// Whether an identity source holds its password; omitted if not.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) from_source: bool,
@@ -138,6 +141,7 @@ impl From<&AccountInfo> for AccountView {
             last_login: info.last_login.map(time),
             last_use: info.last_use.map(time),
             from_source: info.is_from_source,
+            shared: account.is_shared(),
             login_names: info.login_names.iter().map(ToString::to_string).collect(),
             forward: TargetList::from(&info.forwarding.forward.targets).targets,
             protocols: some_protocols(info.login_rules.protocols),

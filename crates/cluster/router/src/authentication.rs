@@ -102,6 +102,17 @@ impl Authentication for Router {
     async fn account_at(&self, address: &Address) -> Result<Option<AccountId>, StoreError> {
         self.account_named(&mut self.attempts().of_guest(), address.as_str()).await
     }
+
+    async fn owner_at(&self, address: &Address) -> Result<Option<AccountId>, StoreError> {
+        let mut attempts = self.attempts().of_guest();
+        for spelling in Address::candidates(address.as_str()) {
+            let record = self.address_record_within(&mut attempts, &spelling).await?;
+            if let Some(record) = record.filter(|record| record.state != AddressState::Reserved) {
+                return Ok(Some(record.account));
+            }
+        }
+        Ok(None)
+    }
 }
 
 /// The parameters needed to restart an exchange.

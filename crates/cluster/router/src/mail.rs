@@ -81,6 +81,17 @@ impl Mail for Router {
         self.for_read(caller, |node| async move { node.access(caller, mailbox).await }).await
     }
 
+    async fn acl(&self, caller: &Caller, mailbox: &MailboxName) -> Result<AccountAccess, StoreError> {
+        match self.for_read(caller, |node| async move { node.acl(caller, mailbox).await }).await {
+            // The previous release lacks the call, and lists the addresses under which the rights were granted.
+            Err(StoreError::Internal(cause)) => {
+                tracing::info!(%cause, "failed to look up the grantees of a mailbox; listing their stored addresses");
+                self.access(caller, Some(mailbox)).await
+            }
+            answer => answer,
+        }
+    }
+
     async fn transferred(
         &self,
         caller: &Caller,

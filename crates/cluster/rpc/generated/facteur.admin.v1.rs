@@ -255,6 +255,9 @@ pub struct Account {
     /// Whether it is a team address, whose targets are in `forward`.
     #[prost(bool, tag = "282")]
     pub team: bool,
+    /// Whether it has no login, and exists for its members.
+    #[prost(bool, tag = "350")]
+    pub shared: bool,
     #[prost(message, optional, tag = "283")]
     pub forward: ::core::option::Option<Forward>,
     #[prost(message, optional, tag = "284")]
@@ -1078,6 +1081,9 @@ pub struct AclEntry {
     /// Whether a sharing policy keeps the entry from having any effect.
     #[prost(bool, tag = "5")]
     pub blocked: bool,
+    /// The grantee's ID, if it is one account.
+    #[prost(string, optional, tag = "6")]
+    pub account: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AclSetRequest {
@@ -1147,6 +1153,13 @@ pub struct SharedAccountAddRequest {
     pub idempotency_key: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Removals take effect first. Members that neither list names stay.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AccountConvertRequest {
+    #[prost(message, optional, tag = "1")]
+    pub account: ::core::option::Option<Selector>,
+    #[prost(string, repeated, tag = "2")]
+    pub members: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberChangeRequest {
     #[prost(message, optional, tag = "1")]
@@ -1527,6 +1540,11 @@ pub mod admin {
     pub const MEMBER_CHANGE: Method<super::MemberChangeRequest, super::Done> = Method::new(
         "/facteur.admin.v1.Admin/MemberChange",
     );
+    /// Gives an account members, removes its login, and disables its inventory, which it returns.
+    pub const ACCOUNT_CONVERT: Method<
+        super::AccountConvertRequest,
+        ::mailstore::support::Inventory,
+    > = Method::new("/facteur.admin.v1.Admin/AccountConvert");
     /// Turns a team address into an account whose members are its targets.
     pub const TEAM_CONVERT: Method<super::Selector, super::Done> = Method::new(
         "/facteur.admin.v1.Admin/TeamConvert",

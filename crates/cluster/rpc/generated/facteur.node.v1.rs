@@ -158,6 +158,13 @@ pub struct AccessRequest {
     pub mailbox: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AclRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(string, tag = "2")]
+    pub mailbox: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransferredRequest {
     #[prost(message, optional, tag = "1")]
     pub caller: ::core::option::Option<Caller>,
@@ -519,6 +526,11 @@ pub mod mail {
         super::AccessRequest,
         crate::call::Streamed<super::EncodedResponse>,
     > = Method::new("/facteur.node.v1.Mail/Access");
+    /// The same for one mailbox, with the present address of each grantee.
+    pub const ACL: Method<
+        super::AclRequest,
+        crate::call::Streamed<super::EncodedResponse>,
+    > = Method::new("/facteur.node.v1.Mail/Acl");
     /// Returns the state of a transfer from a mailbox.
     pub const TRANSFERRED: Method<
         super::TransferredRequest,

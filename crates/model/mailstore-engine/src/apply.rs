@@ -277,6 +277,7 @@ fn run_with_policy(
     work.has_policy = policy.is_some();
     work.has_wide_limits = policy.is_some_and(|policy| policy.has_wide_limits);
     work.records_release = policy.is_some_and(|policy| policy.records_release);
+    work.keeps_former_holders = policy.is_some_and(|policy| policy.keeps_former_holders);
     work.origin = policy.and_then(|policy| policy.origin);
     work.journal = Journal::begin(work, command, policy);
     if let Some(policy) = policy.filter(|policy| !policy.lineages.is_empty()) {

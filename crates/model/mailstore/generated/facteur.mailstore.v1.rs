@@ -933,6 +933,23 @@ pub struct AccountMembersChange {
     #[prost(message, repeated, tag = "2")]
     pub removed: ::prost::alloc::vec::Vec<AccountMember>,
 }
+/// A mailbox of an account that has this one as a member.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MemberMailbox {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+    #[prost(uint32, tag = "2")]
+    pub mailbox: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MemberSubscription {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+    #[prost(uint32, tag = "2")]
+    pub mailbox: u32,
+    #[prost(bool, tag = "3")]
+    pub subscribed: bool,
+}
 /// A pack ID has 16 bytes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PackCommand {
@@ -2300,6 +2317,9 @@ pub struct MailboxTree {
     /// Those of them that have this one as a member.
     #[prost(bytes = "bytes", repeated, tag = "3")]
     pub memberships: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// Their mailboxes from which this one has unsubscribed.
+    #[prost(message, repeated, tag = "4")]
+    pub unsubscribed: ::prost::alloc::vec::Vec<MemberMailbox>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Quota {
@@ -3242,6 +3262,9 @@ pub struct EntryPolicy {
     /// When a leader without a peer and a backup started, in milliseconds since 1970. Counters skip to their bounds of that time.
     #[prost(uint64, optional, tag = "20")]
     pub started: ::core::option::Option<u64>,
+    /// A grant leaves the entry of another account that had the same address.
+    #[prost(bool, tag = "30")]
+    pub keeps_former_holders: bool,
 }
 /// The Message-IDs in the header of a reply, each as the THREADID that it would name.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4581,7 +4604,7 @@ pub struct Discard {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MembersCommand {
-    #[prost(oneof = "members_command::Kind", tags = "1, 2, 3")]
+    #[prost(oneof = "members_command::Kind", tags = "1, 2, 3, 4, 5")]
     pub kind: ::core::option::Option<members_command::Kind>,
 }
 /// Nested message and enum types in `MembersCommand`.
@@ -4594,6 +4617,10 @@ pub mod members_command {
         Restore(super::AccountMember),
         #[prost(message, tag = "3")]
         Convert(super::TeamConversion),
+        #[prost(message, tag = "4")]
+        Subscribe(super::MemberSubscription),
+        #[prost(message, tag = "5")]
+        RecordSending(super::Unit),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -5023,6 +5050,9 @@ pub struct SharerRow {
     /// Its address, if this account is its member.
     #[prost(string, optional, tag = "2")]
     pub member_of: ::core::option::Option<::prost::alloc::string::String>,
+    /// Its mailboxes from which this member has unsubscribed, oldest first.
+    #[prost(uint32, repeated, tag = "3")]
+    pub unsubscribed: ::prost::alloc::vec::Vec<u32>,
 }
 /// The saved search of a virtual mailbox, and its refresh state.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -372,6 +372,8 @@ pub enum InventoryKind {
     OtherScript = 11,
     /// Only administrators add members, so securing leaves them.
     Member = 12,
+    /// An account that has this one as a member. Securing leaves that too.
+    Membership = 13,
 }
 impl InventoryKind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -393,6 +395,7 @@ impl InventoryKind {
             Self::QueuedMail => "INVENTORY_KIND_QUEUED_MAIL",
             Self::OtherScript => "INVENTORY_KIND_OTHER_SCRIPT",
             Self::Member => "INVENTORY_KIND_MEMBER",
+            Self::Membership => "INVENTORY_KIND_MEMBERSHIP",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -411,6 +414,7 @@ impl InventoryKind {
             "INVENTORY_KIND_QUEUED_MAIL" => Some(Self::QueuedMail),
             "INVENTORY_KIND_OTHER_SCRIPT" => Some(Self::OtherScript),
             "INVENTORY_KIND_MEMBER" => Some(Self::Member),
+            "INVENTORY_KIND_MEMBERSHIP" => Some(Self::Membership),
             _ => None,
         }
     }

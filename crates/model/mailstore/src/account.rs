@@ -8,6 +8,7 @@ use crate::border::AccountMarks;
 use crate::error::StoreError;
 use crate::ids::{AccountId, ModSeq, UidValidity};
 use crate::limits::{IMPLIED_MESSAGES_MIN, QUOTA_BYTES_PER_MESSAGE};
+use crate::login_method::LoginMethod;
 use crate::mailbox::SpecialUse;
 use crate::name::MailboxName;
 use crate::time::Timestamp;
@@ -197,6 +198,12 @@ impl Account {
     #[must_use]
     pub fn is_team(&self) -> bool {
         self.marks.has(AccountMarks::TEAM)
+    }
+
+    /// Returns whether the account has no login, and exists for its [members](crate::members).
+    #[must_use]
+    pub fn is_shared(&self) -> bool {
+        self.credentials.login_method() == LoginMethod::MembersOnly
     }
 
     /// Returns whether a restore of the account is still in progress.

@@ -2,13 +2,15 @@
 //!
 //! Their rights are derived from the list at each use, and no ACL has them. They learn of the account from a
 //! [sharing notice](crate::rights::SharingNotice).
+//!
+//! Their subscriptions are derived too. A member's own account stores only the mailboxes from which they have unsubscribed.
 
 use std::collections::BTreeMap;
 
 use crate::account::QuotaLimits;
 use crate::address::Address;
 use crate::error::StoreError;
-use crate::ids::AccountId;
+use crate::ids::{AccountId, MailboxId};
 use crate::limits::MEMBERS_MAX;
 use crate::mailbox::SpecialUse;
 use crate::name::MailboxName;
@@ -20,6 +22,23 @@ pub const MEMBER_RIGHTS: Rights = Rights::ALL.without(Rights::ADMINISTER);
 
 /// Members by their ID. The address is the one under which each was added. It decides nothing, since it may be another account's by now.
 pub type Members = BTreeMap<AccountId, Address>;
+
+/// Mail that a user has handed over for sending.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct SentMail {
+    /// The envelope sender, and the authors if they are known.
+    pub senders: Vec<String>,
+    /// The number of recipients.
+    pub recipients: u64,
+    /// The first recipient; empty if unknown.
+    pub recipient: String,
+    /// The MTA's queue ID; empty if unknown.
+    pub queue_id: String,
+    /// The protocol by which the user has submitted it.
+    pub protocol: &'static str,
+    /// Whether it leaves later, unless it is cancelled.
+    pub is_scheduled: bool,
+}
 
 /// Commands on the members of an account.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -35,6 +54,17 @@ pub enum MembersCommand {
     Restore(AccountId, Address),
     /// Turns a team address into an account with members.
     Convert(Box<Conversion>),
+    /// Changes a member's subscription to a mailbox of the account. It applies to the member's own account.
+    Subscribe {
+        /// The account that has the member.
+        account: AccountId,
+        /// One of its mailboxes.
+        mailbox: MailboxId,
+        /// Whether to subscribe or unsubscribe.
+        subscribed: bool,
+    },
+    /// Adds the decisions of the entry's attribution to the history: a member has sent mail as the account.
+    RecordSending,
 }
 
 /// What a team address becomes.
@@ -70,7 +100,7 @@ pub enum MemberState {
     Active,
     /// The sharing policy is `off`, or the member has moved to another domain.
     Blocked,
-    /// The member's account is removed.
+    /// The member's account is removed, and can be restored.
     Removed,
     /// The member's group does not respond.
     Unknown,

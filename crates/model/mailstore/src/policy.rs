@@ -50,6 +50,8 @@ pub struct EntryPolicy {
     pub has_full_history: bool,
     /// Whether a device with many addresses displaces its own logins from the history, and not the oldest.
     pub keeps_unusual_logins: bool,
+    /// Whether a grant leaves the entry of another account that had the same address.
+    pub keeps_former_holders: bool,
     /// Who or what caused the entry.
     pub attribution: Option<Box<Attribution>>,
     /// When the leader started, if nothing would tell it that its data has been put back from a copy. The counters that the entry
@@ -133,6 +135,7 @@ impl EntryPolicy {
             history: self.history,
             has_full_history: self.has_full_history,
             keeps_unusual_logins: self.keeps_unusual_logins,
+            keeps_former_holders: self.keeps_former_holders,
             attribution: None,
             started: self.started,
         }

@@ -39,6 +39,8 @@ pub struct MailboxTree {
     pub sharers: Vec<AccountId>,
     /// The sharing accounts that have this one as a member.
     pub memberships: Vec<AccountId>,
+    /// The mailboxes of those from which this one has unsubscribed. It is subscribed to all others, whatever `entries` says.
+    pub unsubscribed: BTreeSet<(AccountId, MailboxId)>,
 }
 
 /// The quota limits and usage of an account.

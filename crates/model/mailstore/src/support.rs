@@ -147,6 +147,7 @@ impl InventoryItem {
             | InventoryKind::QueuedMail
             | InventoryKind::OtherScript
             | InventoryKind::Member
+            | InventoryKind::Membership
             | InventoryKind::Unspecified => Vec::new(),
         }
     }

@@ -195,8 +195,7 @@ mod tests {
                 entry("Trash/old", SpecialUse::NONE, false),
                 entry("Trashes", SpecialUse::NONE, false),
             ],
-            sharers: Vec::new(),
-            memberships: Vec::new(),
+            ..MailboxTree::default()
         };
         let check = |mailboxes: Vec<SearchedMailboxes>, expected: &[&str]| {
             let search = SavedSearch { key: SearchKey::All, mailboxes };

@@ -157,6 +157,8 @@ pub(crate) struct Account {
     last_use: Option<Time>,
     /// Whether an identity source holds its password, and may determine its address and quota.
     from_source: bool,
+    /// Whether it has no login, and exists for its members.
+    shared: bool,
     protocols: Switches,
     /// The networks from which it may log in; empty for all.
     networks: Vec<String>,
@@ -189,6 +191,7 @@ impl From<AccountInfo> for Account {
             last_login: info.last_login.map(Time::from),
             last_use: info.last_use.map(Time::from),
             from_source: info.is_from_source,
+            shared: account.is_shared(),
             protocols: info.login_rules.protocols.into(),
             networks: info.login_rules.networks.iter().map(ToString::to_string).collect(),
             temporary_password: account.marks.has(AccountMarks::TEMPORARY_PASSWORD),

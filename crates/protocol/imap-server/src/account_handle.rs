@@ -10,6 +10,7 @@ use mailstore::annotation::{Annotation, AnnotationQuery};
 use mailstore::command::{AccountCommand, Command, MailboxCommand, MessageCommand};
 use mailstore::event::Event;
 use mailstore::filter::{FilterProgram, FilterResult};
+use mailstore::members::MembersCommand;
 use mailstore::name::MailboxName;
 use mailstore::ports::{BlobUpload, BoxStream, Caller};
 use mailstore::query::{
@@ -167,6 +168,22 @@ impl AccountHandle {
     pub(crate) async fn access(&self, mailbox: Option<&MailboxName>) -> Result<AccountAccess, StoreError> {
         let mail = &self.services.mail;
         self.call("access", |caller| async move { mail.access(&caller, mailbox).await }).await
+    }
+
+    /// Like [`access`](Self::access), with the present addresses of the grantees.
+    pub(crate) async fn acl(&self, mailbox: &MailboxName) -> Result<AccountAccess, StoreError> {
+        let mail = &self.services.mail;
+        self.call("acl", |caller| async move { mail.acl(&caller, mailbox).await }).await
+    }
+
+    /// Changes the subscription to a mailbox of an account that has this one as a member.
+    pub(crate) async fn subscribe_as_member(
+        self: &Arc<Self>,
+        (account, mailbox): (AccountId, MailboxId),
+        subscribed: bool,
+    ) -> Result<(), StoreError> {
+        let command = AccountCommand::Members(MembersCommand::Subscribe { account, mailbox, subscribed });
+        self.submit(Command::Account(command), Vec::new()).await.map(drop)
     }
 
     /// Gives up all rights that another account grants to this user.

@@ -63,6 +63,7 @@ impl Proxy {
             watches: WatchHub::default(),
             accounts: AccountHub::default(),
             recent_claims: RecentClaims::default(),
+            last_listed: Default::default(),
             public_account: Mutex::default(),
             connections: Connections::new(options.connections.clone(), options.buffered_bytes_max),
             logins: Logins {

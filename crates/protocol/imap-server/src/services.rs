@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::cache::account_hub::AccountHub;
+use crate::cache::last_listed::LastListed;
 use crate::cache::recent::RecentClaims;
 use crate::cache::view_cache::ViewCache;
 use crate::cache::watch_hub::WatchHub;
@@ -26,6 +27,7 @@ pub(crate) struct Services {
     pub(crate) watches: WatchHub,
     pub(crate) accounts: AccountHub,
     pub(crate) recent_claims: RecentClaims,
+    pub(crate) last_listed: LastListed,
     /// The cached account id of `options.public_account`, and when it was looked up.
     pub(crate) public_account: Mutex<Option<(AccountId, Instant)>>,
     /// Owns every task of the proxy: connections, commits in flight, watches.

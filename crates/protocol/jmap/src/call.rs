@@ -197,7 +197,7 @@ impl User {
         if let Some(visit) = &visit {
             snapshot.states.mailbox = visit.convert(snapshot.states.mailbox);
             for mailbox in &mut snapshot.mailboxes {
-                mailbox.is_subscribed = visit.is_subscribed(&mailbox.name);
+                mailbox.is_subscribed = visit.is_subscribed(mailbox.id, &mailbox.name);
             }
         }
         Ok((snapshot, visit))

@@ -67,11 +67,20 @@ pub(crate) struct Visit {
     prefix: String,
     /// Without that prefix.
     subscribed: BTreeSet<String>,
+    /// If the user is a member, the mailboxes from which they have unsubscribed. They are subscribed to all others.
+    unsubscribed: Option<BTreeSet<MailboxId>>,
 }
 
 impl Visit {
-    pub(crate) fn is_subscribed(&self, name: &MailboxName) -> bool {
-        self.subscribed.contains(name.as_str())
+    pub(crate) fn is_of_member(&self) -> bool {
+        self.unsubscribed.is_some()
+    }
+
+    pub(crate) fn is_subscribed(&self, id: MailboxId, name: &MailboxName) -> bool {
+        match &self.unsubscribed {
+            Some(unsubscribed) => !unsubscribed.contains(&id),
+            None => self.subscribed.contains(name.as_str()),
+        }
     }
 
     /// Returns the name under which the user subscribes to a mailbox.
@@ -81,9 +90,15 @@ impl Visit {
 
     /// Turns the owner's state of the mailboxes into the user's, or back. After a change of the subscriptions, earlier states are unknown.
     pub(crate) fn convert(&self, state: State) -> State {
-        let hashes = self.subscribed.iter().map(|name| blake3::hash(name.as_bytes()));
+        let hashes: Vec<_> = match &self.unsubscribed {
+            // No mailbox has the ID 0, which stands for the membership itself.
+            Some(ids) => {
+                ids.iter().map(|id| id.0).chain([0]).map(|id| blake3::hash(&id.to_be_bytes())).collect()
+            }
+            None => self.subscribed.iter().map(|name| blake3::hash(name.as_bytes())).collect(),
+        };
         let numbers =
-            hashes.map(|hash| u64::from_be_bytes(std::array::from_fn(|index| hash.as_bytes()[index])));
+            hashes.iter().map(|hash| u64::from_be_bytes(std::array::from_fn(|index| hash.as_bytes()[index])));
         State(numbers.fold(state.0, |state, number| state ^ number))
     }
 }
@@ -129,7 +144,10 @@ impl User {
             .iter()
             .filter(|entry| entry.subscribed)
             .filter_map(|entry| entry.name.as_str().strip_prefix(&prefix));
+        let unsubscribed = tree.unsubscribed.iter().filter(|(account, _)| *account == self.owner);
+        let unsubscribed = unsubscribed.map(|(_, mailbox)| *mailbox).collect();
         Ok(Some(Visit {
+            unsubscribed: if tree.memberships.contains(&self.owner) { Some(unsubscribed) } else { None },
             rights: access.mailboxes.iter().map(|one| (one.mailbox.id, one.rights)).collect(),
             subscribed: subscribed.map(str::to_owned).collect(),
             prefix,

@@ -14,7 +14,7 @@ use mailstore::command::{AccountCommand, Command, MailboxCommand, Subject};
 use mailstore::domain::{DomainIndexCheck, DomainIndexEntry};
 use mailstore::ids::{MailboxId, SessionId};
 use mailstore::links::Link;
-use mailstore::login::{AppPasswordName, LoginChange, ProtocolSwitch, Protocols, RulesChange};
+use mailstore::login::{AppPasswordName, LoginChange, LoginRules, ProtocolSwitch, Protocols, RulesChange};
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
 use mailstore::ports::offload::{OffloadProgress, OffloadTask};
@@ -227,6 +227,9 @@ impl Administration for AccountRouter {
     }
 
     async fn account_allow(&self, account: &AccountSelector, change: RulesChange) -> Result<(), StoreError> {
+        if change.applied_to(&LoginRules::default()) != LoginRules::default() {
+            self.check_has_login(account).await?;
+        }
         self.change_login(self.select(account).await?, LoginChange::ChangeRules(change)).await
     }
 
@@ -235,6 +238,9 @@ impl Administration for AccountRouter {
         account: &AccountSelector,
         switch: ProtocolSwitch,
     ) -> Result<(), StoreError> {
+        if switch.off != Protocols::NONE {
+            self.check_has_login(account).await?;
+        }
         if self.agent == Agent::HelpDesk {
             let command = SupportCommand::SwitchProtocols { switch, is_by_customer: !self.is_of_site() };
             return self.propose_support(self.select(account).await?, command).await.map(drop);
@@ -251,6 +257,7 @@ impl Administration for AccountRouter {
         protocols: Protocols,
     ) -> Result<Zeroizing<String>, StoreError> {
         self.check_password_is_own(account).await?;
+        self.check_has_login(account).await?;
         self.add_app_password(account, name, protocols).await
     }
 

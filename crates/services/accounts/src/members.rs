@@ -1,27 +1,40 @@
-//! The [members](mailstore::members) of an account, and the conversion of a team address into an account that has some.
+//! The [members](mailstore::members) of an account, and the conversion of a team address or a user's account into one that has some.
+
+use std::collections::BTreeSet;
 
 use futures::future::try_join_all;
-use mailstore::account::Account;
+use mailstore::account::{Account, AccountState, Credentials};
 use mailstore::address::{Address, AddressRecord, AddressState};
-use mailstore::border::{AccountMarks, BorderError};
+use mailstore::border::{AccountMarks, Agent, BorderError};
 use mailstore::command::AccountCommand;
 use mailstore::domain::{DomainIndexCheck, DomainIndexEntry, DomainName};
+use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::forwarding::ForwardingError;
 use mailstore::limits::MEMBERS_MAX;
-use mailstore::members::{Conversion, MemberEntry, MemberState, Members, MembersCommand, MembersError};
-use mailstore::ports::AccountSelector;
+use mailstore::login_method::LoginMethod;
+use mailstore::members::{
+    Conversion, MemberEntry, MemberState, Members, MembersCommand, MembersError, SentMail,
+};
+use mailstore::ports::{AccountSelector, RecipientRefusal};
 use mailstore::query::AccountInfo;
+use mailstore::support::{
+    Actor, Attribution, HistoryItem, HistoryKind, Inventory, Party, SupportCommand, clipped,
+};
 use mailstore::target::{Binding, BoundTargets};
-use mailstore::{AccountId, Refusal, Rejection, StoreError};
+use mailstore::{AccountId, Refusal, Rejection, Reply, StoreError};
+use topology::FeatureLevel;
 
 use crate::AccountRouter;
 use crate::addresses::is_removed;
+use crate::recipients::Purpose;
 use crate::source_aliases::Confirmation;
 use crate::targets::{FoundTarget, NO_LOOKUP, Reach};
 
 /// What a target of a team address becomes in its conversion.
 enum Successor {
     Member(AccountId, Address),
+    /// A user whose mail reaches others too, or who cannot open a shared folder now.
+    MemberAndForward(AccountId, Address),
     Forward,
     /// The target gets no mail today.
     Nothing,
@@ -38,7 +51,7 @@ impl AccountRouter {
         added: &[Address],
         removed: &[Address],
     ) -> Result<(), StoreError> {
-        let owner = self.stored_account(account).await?.account;
+        let AccountInfo { account: owner, members: stored, .. } = self.stored_account(account).await?;
         if owner.is_team() {
             return Err(ForwardingError::IsTeam.into());
         }
@@ -46,7 +59,13 @@ impl AccountRouter {
             return Ok(());
         }
         let added = self.bind_members(&owner.address, added).await?;
-        let entries = self.member_entries(owner.id).await?;
+        let mut entries = self.member_entries(owner.id).await?;
+        // A purged member is not listed, and may still be stored.
+        for (account, address) in stored {
+            if entries.iter().all(|entry| entry.account != account) {
+                entries.push(MemberEntry { account, address, state: MemberState::Removed });
+            }
+        }
         let mut removed = self.leaving_members(&entries, removed).await?;
         for entry in entries.into_iter().filter(|entry| is_displaced(entry, &added)) {
             tracing::info!(account = %owner.id, member = %entry.account, "the next holder of an inactive member's address replaces them");
@@ -141,6 +160,93 @@ impl AccountRouter {
         Ok(leaving)
     }
 
+    /// Refuses a setting of logins for an account that has none.
+    pub(crate) async fn check_has_login(&self, account: &AccountSelector) -> Result<(), StoreError> {
+        if self.stored_account(account).await?.account.is_shared() {
+            return Err(Refusal::SharedAccount.into());
+        }
+        Ok(())
+    }
+
+    /// Turns a user's account into a shared one. What they have set up ends as in securing, because it could pass the mail on to them.
+    pub(crate) async fn convert_account(
+        &self,
+        account: &AccountSelector,
+        members: &[Address],
+    ) -> Result<Inventory, StoreError> {
+        let AccountInfo { account, members: present, .. } = self.stored_account(account).await?;
+        let is_from_source = account.credentials.source_link().is_some();
+        if is_from_source && self.agent != Agent::Site {
+            return Err(BorderError::SetBySource.into());
+        }
+        if account.active_backend(self.now())?.is_some() {
+            return Err(Refusal::NotServedHere.into());
+        }
+        if members.is_empty() && present.is_empty() {
+            return Err(Refusal::MemberNeeded.into());
+        }
+        self.change_account_members(&AccountSelector::Id(account.id), members, &[]).await?;
+        let credentials = Credentials::from(LoginMethod::MembersOnly);
+        if is_from_source {
+            // Securing leaves the link to a source alone.
+            self.propose_account(account.id, AccountCommand::SetCredentials(credentials.clone())).await?;
+        }
+        let secure = SupportCommand::Secure { credentials: Some(credentials), is_temporary: false };
+        match self.propose_support(account.id, secure).await? {
+            Reply::Secured(ended) => {
+                tracing::info!(account = %account.id, "converted a user's account into a shared one");
+                Ok(self.visible_inventory(ended))
+            }
+            other => Err(StoreError::Internal(format!("unexpected reply to securing an account: {other:?}"))),
+        }
+    }
+
+    /// See [`record_sending`](mailstore::ports::MtaDirectory::record_sending).
+    pub(crate) async fn record_member_sending(
+        &self,
+        login: &Address,
+        mail: &SentMail,
+    ) -> Result<(), StoreError> {
+        let known = self.topology().and_then(|topology| topology.known().get());
+        if known.is_some_and(|known| known.feature_level < FeatureLevel::SHARED_ACCOUNTS) {
+            return Ok(());
+        }
+        let mut accounts = BTreeSet::new();
+        for sender in mail.senders.iter().collect::<BTreeSet<_>>() {
+            if !sender.eq_ignore_ascii_case(login.as_str()) {
+                accounts.extend(self.account_sent_as(sender).await?);
+            }
+        }
+        if accounts.is_empty() {
+            return Ok(());
+        }
+        let Some(member) = self.account_of_address(login).await? else {
+            return Ok(());
+        };
+        accounts.remove(&member);
+        for account in accounts {
+            if self.existing_account(account).await?.is_some_and(|info| info.members.contains_key(&member)) {
+                let router = self.clone().attributed_to(sending_by(member, mail));
+                router
+                    .propose_account(account, AccountCommand::Members(MembersCommand::RecordSending))
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the account that a sender's address belongs to.
+    async fn account_sent_as(&self, sender: &str) -> Result<Option<AccountId>, StoreError> {
+        let Some(address) = EnvelopeAddress::parse(sender) else {
+            return Ok(None);
+        };
+        match Box::pin(self.resolve_recipient(&address, Purpose::Sending)).await {
+            Ok(owner) => Ok(Some(owner.account)),
+            Err(RecipientRefusal::Unknown) => Ok(None),
+            Err(_) => Err(StoreError::unavailable("the sender cannot be looked up")),
+        }
+    }
+
     pub(crate) async fn convert_team(&self, team: &AccountInfo) -> Result<(), StoreError> {
         let account = &team.account;
         if is_removed(account) {
@@ -178,6 +284,10 @@ impl AccountRouter {
         for found in self.look_up_targets(owner, &team.forwarding.forward.targets).await {
             match self.successor(owner, &found).await? {
                 Successor::Member(account, login) => conversion.members.extend([(account, login)]),
+                Successor::MemberAndForward(account, login) => {
+                    conversion.members.insert(account, login);
+                    conversion.forward.insert(found.target.clone());
+                }
                 Successor::Forward => conversion.forward.extend([found.target.clone()]),
                 Successor::Nothing => {}
             }
@@ -200,19 +310,53 @@ impl AccountRouter {
             (Reach::Elsewhere, _) => return Ok(Successor::Forward),
             (Reach::Member(account, _) | Reach::Account(account), _) => *account,
         };
-        let holder = self.existing_account(account).await?.ok_or(NO_LOOKUP)?.account;
+        let info = self.existing_account(account).await?.ok_or(NO_LOOKUP)?;
+        let needs_copies = needs_copies(&info);
+        let holder = info.account;
         // A user whom the old server still serves sees no shared mailbox.
         if holder.is_team()
+            || holder.is_shared()
             || DomainName::of(&holder.address) != DomainName::of(&owner.address)
             || holder.active_backend(self.now())?.is_some()
         {
             return Ok(Successor::Forward);
         }
         match reach {
+            Reach::Member(..) if needs_copies => Ok(Successor::MemberAndForward(holder.id, holder.address)),
             Reach::Member(..) => Ok(Successor::Member(holder.id, holder.address)),
             Reach::Account(_) | Reach::Elsewhere | Reach::Unknown | Reach::Nobody => Err(NO_LOOKUP),
         }
     }
+}
+
+/// Returns whether somebody would miss the mail if an account were only a member.
+fn needs_copies(info: &AccountInfo) -> bool {
+    !info.members.is_empty()
+        || !info.forwarding.forward.targets.is_empty()
+        || info.account.state == AccountState::Suspended
+        || !info.login_rules.protocols.contains("imap")
+}
+
+/// Returns the cause of the entry that records a member's message.
+fn sending_by(member: AccountId, mail: &SentMail) -> Attribution {
+    let item = HistoryItem {
+        count: mail.recipients,
+        recipient: clipped(&mail.recipient),
+        transaction: clipped(&mail.queue_id),
+        ..HistoryKind::Sent.into()
+    };
+    let detail = if mail.is_scheduled {
+        "scheduled: it leaves later, unless it is cancelled or the account is secured"
+    } else {
+        ""
+    };
+    let actor = Actor {
+        party: Party::OtherUser.into(),
+        name: member.to_string(),
+        protocol: mail.protocol.to_owned(),
+        ..Actor::default()
+    };
+    Attribution { actor: Some(actor), decisions: vec![item.with_detail(detail)], ..Attribution::default() }
 }
 
 /// Returns whether a blocked or removed member is listed under the address of a new one. A removal could not tell them apart.

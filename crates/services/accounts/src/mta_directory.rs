@@ -1,19 +1,25 @@
 //! Tells MTAs which domains are hosted, and who may send as an address.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use mailstore::address::Address;
 use mailstore::backend::passthrough_account_id;
 use mailstore::domain::{DomainName, Hosting};
 use mailstore::envelope_address::EnvelopeAddress;
+use mailstore::members::SentMail;
 use mailstore::ports::{MtaDirectory, RecipientRefusal};
 use mailstore::support::SendingVerdict;
 use mailstore::{Rejection, StoreError};
 use router::AWAITS_INITIAL_NODE;
+use tokio::time::timeout;
 
 use crate::AccountRouter;
 use crate::recipients::{Purpose, temporary};
+
+/// How long a message waits for the history of the account that it is sent as.
+const RECORD_TIME_MAX: Duration = Duration::from_secs(2);
 
 #[async_trait]
 impl MtaDirectory for AccountRouter {
@@ -47,6 +53,13 @@ impl MtaDirectory for AccountRouter {
             }
             // It was renamed or purged after the login.
             None => Ok(SendingVerdict::LogInAgain),
+        }
+    }
+
+    async fn record_sending(&self, login: &Address, mail: &SentMail) {
+        let recorded = timeout(RECORD_TIME_MAX, Box::pin(self.record_member_sending(login, mail))).await;
+        if let Err(error) = recorded.unwrap_or(Err(StoreError::unavailable("timed out"))) {
+            tracing::warn!(%login, senders = ?mail.senders, %error, "failed to record who has sent as an account; its history may lack the message");
         }
     }
 

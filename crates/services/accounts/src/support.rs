@@ -60,6 +60,9 @@ impl SupportAdministration for AccountRouter {
         account: &AccountSelector,
         recipients_per_hour: Option<u32>,
     ) -> Result<(), StoreError> {
+        if recipients_per_hour.is_some() {
+            self.check_has_login(account).await?;
+        }
         self.propose_support(
             self.select(account).await?,
             SupportCommand::SetSendingLimit(recipients_per_hour),
@@ -153,7 +156,7 @@ impl AccountRouter {
     }
 
     /// The recipients of queued mail are part of that mail.
-    fn visible_inventory(&self, mut inventory: Inventory) -> Inventory {
+    pub(crate) fn visible_inventory(&self, mut inventory: Inventory) -> Inventory {
         for item in &mut inventory.items {
             if item.kind() == InventoryKind::QueuedMail && self.agent != Agent::Site {
                 item.targets.clear();

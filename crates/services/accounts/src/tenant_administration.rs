@@ -19,6 +19,7 @@ use mailstore::ports::{
 };
 use mailstore::query::AccountInfo;
 use mailstore::rights::{GrantChange, Grantee, Rights};
+use mailstore::support::Inventory;
 use mailstore::{AccountId, Refusal, Rejection, StoreError};
 use router::Listing;
 
@@ -152,16 +153,19 @@ impl TenantAdministration for AccountRouter {
     async fn acl_set(&self, account: &AccountSelector, change: AclChange) -> Result<(), StoreError> {
         let account = self.select(account).await?;
         let is_deletion = change.rights == Some(Rights::NONE) && change.denied == Some(Rights::NONE);
-        let to = match (self.grantee(change.to.as_ref()).await?, &change.to) {
-            (Some(to), _) if to.account() == Some(account) => return Err(Rejection::NotPermitted.into()),
-            (Some(to), _) => to,
-            // The grantee may have been renamed. A change for another account drops the entry under its old address.
-            (None, Some(address)) if is_deletion => {
-                Grantee::Account { account: AccountId(self.random()), address: address.clone() }
-            }
-            (None, _) => return Err(Rejection::NoSuchAddress.into()),
+        let listed = if is_deletion { self.listed_grantees(account, &change).await? } else { Vec::new() };
+        let grantees = if listed.is_empty() {
+            vec![self.grantee(change.to.as_ref()).await?.ok_or(Rejection::NoSuchAddress)?]
+        } else {
+            listed
         };
-        self.replace_rights(account, to, change).await
+        for to in grantees {
+            if to.account() == Some(account) {
+                return Err(Rejection::NotPermitted.into());
+            }
+            self.replace_rights(account, to, change.clone()).await?;
+        }
+        Ok(())
     }
 
     async fn shared_account_add(&self, add: SharedAccountAdd) -> Result<AccountId, StoreError> {
@@ -189,6 +193,14 @@ impl TenantAdministration for AccountRouter {
         removed: Vec<Address>,
     ) -> Result<(), StoreError> {
         Box::pin(self.change_account_members(account, &added, &removed)).await
+    }
+
+    async fn account_convert(
+        &self,
+        account: &AccountSelector,
+        members: Vec<Address>,
+    ) -> Result<Inventory, StoreError> {
+        Box::pin(self.convert_account(account, &members)).await
     }
 }
 
@@ -324,6 +336,30 @@ impl AccountRouter {
             Some(record) => Some(Grantee::Account { account: record.account, address: address.clone() }),
             None => Grantee::for_wildcard(address),
         })
+    }
+
+    /// Returns the accounts that an ACL lists under the address of a change. One that is gone or beyond a border no longer has it.
+    async fn listed_grantees(
+        &self,
+        owner: AccountId,
+        change: &AclChange,
+    ) -> Result<Vec<Grantee>, StoreError> {
+        let Some(address) = change.to.as_ref().filter(|to| Grantee::for_wildcard(to).is_none()) else {
+            return Ok(Vec::new());
+        };
+        let spellings = Address::candidates(address.as_str());
+        let mut grantees = Vec::new();
+        for entry in self.acl_list(&AccountSelector::Id(owner)).await? {
+            if let Some(address) = entry.to
+                && entry.mailbox == change.mailbox
+                && spellings.contains(&address)
+            {
+                // The previous release tells no ID, and drops the entry under this address in a change for any other account.
+                let account = entry.account.unwrap_or_else(|| AccountId(self.random()));
+                grantees.push(Grantee::Account { account, address });
+            }
+        }
+        Ok(grantees)
     }
 
     /// Replaces the rights and the negative rights of a grantee, as far as the change has them.

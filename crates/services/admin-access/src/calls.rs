@@ -107,6 +107,7 @@ mailstore::tenant_calls!(guarded {
     member_list(account) = quiet(View, Account(account));
     // A member reads all past mail, so neither a help desk nor the owner, whose password may be stolen, can add one.
     member_change(account, added, removed) = logged(Provision, Account(account)).with(describe_members(&added, &removed));
+    account_convert(account, members) = logged(Provision, Account(account)).with(describe_members(&members, &[]));
 });
 
 mailstore::account_list_calls!(guarded {

@@ -44,7 +44,8 @@ const HELP_DESK: &str = "account_set_secret app_password_remove deleted_restore 
     account_inventory account_secure account_history mail_remove mail_undo";
 const DOMAIN_ADMIN: &str = "account_add account_suspend account_rename account_remove account_restore \
                             account_set_limits account_switch_protocols alias_add alias_remove app_password_add domain_set \
-    team_add team_change team_remove team_convert forward_set forward_change shared_account_add member_change";
+    team_add team_change team_remove team_convert forward_set forward_change shared_account_add member_change \
+    account_convert";
 
 pub(crate) struct Storage;
 

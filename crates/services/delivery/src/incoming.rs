@@ -256,7 +256,7 @@ mod tests {
             };
             TreeEntry { name, mailbox: Some(mailbox), subscribed: true }
         });
-        MailboxTree { entries: entries.collect(), sharers: Vec::new(), memberships: Vec::new() }
+        MailboxTree { entries: entries.collect(), ..MailboxTree::default() }
     }
 
     fn check(detail: &str, expected: &str) {

@@ -33,7 +33,6 @@ use mailstore::{AccountId, BlobId, GroupId, Reply, SessionId, StoreError};
 use mailstore_engine::read;
 use offload::Offloader;
 
-use crate::export;
 use crate::node::Node;
 
 #[async_trait]
@@ -81,7 +80,7 @@ impl NodeAdmin for Node {
     }
 
     async fn exported_items(&self, account: AccountId) -> Result<Vec<ExportItem>, StoreError> {
-        self.store.read_messages(account, u64::MAX, export::items).await
+        self.export_items(account).await
     }
 
     async fn exported_queued(
@@ -360,7 +359,9 @@ impl Node {
     async fn check_members(&self, account: AccountId, command: &MembersCommand) -> Result<(), StoreError> {
         match command {
             MembersCommand::Change { added, .. } if added.is_empty() => Ok(()),
-            MembersCommand::Restore(..) => Ok(()),
+            MembersCommand::Restore(..)
+            | MembersCommand::Subscribe { .. }
+            | MembersCommand::RecordSending => Ok(()),
             MembersCommand::Change { .. } => self.store.check_admits_members(account).await,
             MembersCommand::Convert(conversion) => {
                 self.store.check_admits_members(account).await?;

@@ -19,6 +19,7 @@ use mailstore::emails::{
 use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::forwarding::{ForwardingCommand, ForwardingError, Vacation, VacationSwap};
 use mailstore::login::Protocols;
+use mailstore::members::SentMail;
 use mailstore::outgoing::{OutgoingCommand, OutgoingMail, OutgoingRecipient};
 use mailstore::policy::Guard;
 use mailstore::ports::{Caller, DeliveryContent, Emails, MtaDirectory, RecipientRefusal, StoredBlob};
@@ -27,7 +28,9 @@ use mailstore::support::{
     HistoryItem, HistoryKind, SubmissionChange, SubmissionLabel, SubmissionList, SubmissionSelection,
     submission_change,
 };
-use mailstore::{MailboxId, ModSeq, ReachedLimit, Rejection, Reply, RequestId, StoreError, UidSet};
+use mailstore::{
+    AccountId, MailboxId, ModSeq, ReachedLimit, Rejection, Reply, RequestId, StoreError, UidSet,
+};
 use mailstore_engine::read;
 
 use crate::node::Node;
@@ -128,7 +131,11 @@ impl Emails for Node {
         {
             return Ok(Err(refusal));
         }
-        Box::pin(self.commit_edits(caller, &viewer, request, edit)).await.map(Ok)
+        let edited = Box::pin(self.commit_edits(caller, &viewer, request, edit)).await?;
+        if let Some(submission) = &edit.submission {
+            Box::pin(self.record_sending(caller.owner, submission)).await;
+        }
+        Ok(Ok(edited))
     }
 
     async fn submissions(
@@ -251,11 +258,34 @@ impl Emails for Node {
                 Command::Message(MessageCommand::Deliver(delivery)),
             )?)
             .await?;
+        Box::pin(self.record_sending(caller.owner, submission)).await;
         Ok(None)
     }
 }
 
 impl Node {
+    /// Tells the history of a shared account that a member has sent as it. The message is queued already, so nothing here fails.
+    async fn record_sending(&self, user: AccountId, submission: &Submission) {
+        let login = self.store.read_account(user, |rows| {
+            Ok((tables::account(rows)?.address, !read::memberships(rows)?.is_empty()))
+        });
+        let mail = SentMail {
+            senders: submission.authors.iter().chain([&submission.sender]).cloned().collect(),
+            recipients: submission.recipients.len() as u64,
+            recipient: submission.recipients.first().cloned().unwrap_or_default(),
+            queue_id: String::new(),
+            protocol: "jmap",
+            is_scheduled: submission.label.as_ref().is_some_and(|label| label.hold_until.is_some()),
+        };
+        match (login.await, self.store.router()) {
+            (Ok((login, true)), Ok(router)) => router.record_sending(&login, &mail).await,
+            (Ok((_, false)), _) => {}
+            (Err(error), _) | (_, Err(error)) => {
+                tracing::info!(account = %user, %error, "failed to check whether a user has sent as a shared account; its history may lack the message");
+            }
+        }
+    }
+
     /// Checks a session, and returns what it sees of the account. The owner needs `right`.
     async fn viewer(&self, caller: &Caller, right: Right) -> Result<Viewer, StoreError> {
         let account = caller.owner;

@@ -6,8 +6,11 @@ use mailstore::import::tracked::ImportStatus;
 use mailstore::message::{DeliveryContent, EmailId, StoredBlob};
 use mailstore::outgoing::{Outgoing, OutgoingNumber};
 use mailstore::ports::export::{EXPORT_BYTES_MAX, EXPORT_MESSAGES_MAX};
-use mailstore::ports::{ExportItem, ExportQuery, ExportedMessage, ExportedQueueEntry, MessageWithContent};
+use mailstore::ports::{
+    ExportItem, ExportQuery, ExportedMessage, ExportedQueueEntry, ImportedGrant, MessageWithContent,
+};
 use mailstore::query::MailboxRef;
+use mailstore::rights::Grant;
 use mailstore::time::Timestamp;
 use mailstore::transfer::{Transfer, TransferNumber};
 use mailstore::{AccountId, BlobId, MailboxId, ModSeq, Rejection, StoreError, Uid, UidSet};
@@ -67,6 +70,21 @@ impl Node {
         Ok(messages)
     }
 
+    /// Lists everything that an account holds. Grantees have their present addresses, or an import would share with the next holders.
+    pub(crate) async fn export_items(&self, account: AccountId) -> Result<Vec<ExportItem>, StoreError> {
+        let stored =
+            self.store.read_messages(account, u64::MAX, |rows| Ok((items(rows)?, read::all_grants(rows)?)));
+        let (mut items, grants) = stored.await?;
+        let (mailboxes, mut grants): (Vec<_>, Vec<_>) = grants.into_iter().unzip();
+        self.store.show_grantees(account, account, &mut grants).await?;
+        let mut grants: Vec<_> = mailboxes.into_iter().zip(grants).collect();
+        grants.sort_by(|(one, _), (other, _)| one.cmp(other));
+        items.extend(grants.into_iter().map(|(mailbox, Grant { to, rights, denied })| {
+            ExportItem::Grant(ImportedGrant { mailbox, to: to.address(), rights, denied })
+        }));
+        Ok(items)
+    }
+
     /// Returns a part of a queued message; see [`Export`](mailstore::ports::Export).
     pub(crate) async fn export_queued(
         &self,
@@ -87,8 +105,8 @@ impl Node {
     }
 }
 
-/// Lists everything that an account holds. Queued and deleted mail come first, because they may soon be gone.
-pub(crate) fn items(rows: &dyn ReadRows) -> Result<Vec<ExportItem>, StoreError> {
+/// Lists what an account holds besides its ACLs. Queued and deleted mail come first, because they may soon be gone.
+fn items(rows: &dyn ReadRows) -> Result<Vec<ExportItem>, StoreError> {
     let extras = read_extras(rows, tables::account(rows)?.id)?;
     let outgoing = read::outgoing_after(rows, None, usize::MAX)?.into_iter();
     let filed = read::transfers(rows)?.into_iter().filter_map(Queued::filed);
@@ -119,7 +137,6 @@ pub(crate) fn items(rows: &dyn ReadRows) -> Result<Vec<ExportItem>, StoreError> 
     items.extend(scripts.map(|(name, content)| ExportItem::Script(name, content)));
     items.extend(extras.active_script.map(ExportItem::ActiveScript));
     items.extend(extras.annotations.into_iter().map(ExportItem::Annotation));
-    items.extend(extras.rights.into_iter().map(ExportItem::Grant));
     Ok(items)
 }
 

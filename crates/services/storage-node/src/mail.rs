@@ -20,6 +20,7 @@ use mailstore::command::{AccountCommand, Command, InlineBlob};
 use mailstore::event::Event;
 use mailstore::filter::{FilterProgram, FilterResult};
 use mailstore::ids::{MailboxId, ModSeq, RequestId};
+use mailstore::members::MemberState;
 use mailstore::name::MailboxName;
 use mailstore::policy::Guard;
 use mailstore::ports::{BlobUpload, BoxStream, Caller, Mail};
@@ -58,7 +59,13 @@ impl Mail for Node {
         self.store.authorise(caller, Right::Read).await?;
         let tree =
             self.store.read_account(caller.owner, |rows| read::mailbox_tree(rows).map_err(StoreError::from));
-        tree.await.map(Arc::new)
+        let mut tree = tree.await?;
+        if !tree.memberships.is_empty() {
+            let all = self.store.memberships(caller.owner).await?.into_iter();
+            let active = all.filter(|membership| membership.state == MemberState::Active);
+            tree.memberships = active.map(|membership| membership.account).collect();
+        }
+        Ok(Arc::new(tree))
     }
 
     async fn quota(&self, caller: &Caller) -> Result<Quota, StoreError> {
@@ -97,6 +104,15 @@ impl Mail for Node {
         let user = self.store.visitor(caller.owner, caller.actor).await?;
         let mailbox = mailbox.cloned();
         self.store.read_account(caller.owner, move |rows| tables::access(rows, &user, mailbox.as_ref())).await
+    }
+
+    async fn acl(&self, caller: &Caller, mailbox: &MailboxName) -> Result<AccountAccess, StoreError> {
+        let mut access = self.access(caller, Some(mailbox)).await?;
+        for mailbox in &mut access.mailboxes {
+            let shown = self.store.show_grantees(caller.owner, caller.actor, &mut mailbox.grants);
+            self.store.while_leading(caller.owner, shown).await?;
+        }
+        Ok(access)
     }
 
     async fn transferred(

@@ -78,13 +78,16 @@ impl NodeSupport for Node {
                 LoginMethod::Unset | LoginMethod::MembersOnly => false,
             };
             let inventory = read::inventory(rows)?;
-            Ok(Inventory {
+            let inventory = Inventory {
                 has_no_password: !has_credentials && !inventory.has_external_password,
                 scheduled_messages: read::scheduled_mail(rows)?.waiting,
                 ..inventory
-            })
+            };
+            Ok((inventory, read::all_grants(rows)?))
         });
-        let mut inventory = self.with_targets(account, stored.await?).await?;
+        let (inventory, grants) = stored.await?;
+        let mut inventory = self.with_targets(account, inventory).await?;
+        self.show_grantees(account, &mut inventory, grants).await?;
         inventory.items.extend(self.member_items(account).await?);
         Ok(inventory)
     }

@@ -58,6 +58,8 @@ impl MtaDirectory for FakeRecipients {
         }
     }
 
+    async fn record_sending(&self, _: &Address, _: &mailstore::members::SentMail) {}
+
     async fn admit_sender(
         &self,
         login: &Address,

@@ -7,6 +7,7 @@ use mailstore::domain::DomainPolicy;
 use mailstore::error::DecodeError;
 use mailstore::forwarding::Forwarding;
 use mailstore::login::AppPasswordName;
+use mailstore::login_method::LoginMethod;
 use mailstore::members::Members;
 use mailstore::ports::{AccountAdd, AccountSelector, SecretChange};
 use mailstore::query::AccountInfo;
@@ -130,6 +131,7 @@ impl Wire<proto::Account> for AccountInfo {
             from_source: self.is_from_source,
             login_names: self.login_names.to_wire(),
             team: account.is_team(),
+            shared: account.is_shared(),
             forward: (!forward.targets.is_empty()).then(|| forward.to_wire()),
             vacation: vacation.to_wire(),
         }
@@ -145,7 +147,7 @@ impl Wire<proto::Account> for AccountInfo {
             state: state(wire.state(), wire.purge_after)?,
             id: Wire::from_wire(wire.id)?,
             address: Wire::from_wire(wire.address)?,
-            credentials: Credentials::default(),
+            credentials: if wire.shared { LoginMethod::MembersOnly.into() } else { Credentials::default() },
             credentials_version: wire.secret_version,
             limits: required(wire.limits, "limits")?,
             usage: QuotaUsage { storage_bytes: wire.used_bytes, messages: wire.used_messages },

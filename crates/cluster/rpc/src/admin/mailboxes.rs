@@ -22,7 +22,7 @@ impl ResponseFormat<MailboxTree, Streamed<proto::Mailbox>> for Collected {
         Box::pin(Self::receive(entries).map_ok(|entries| MailboxTree {
             entries,
             sharers: Vec::new(),
-            memberships: Vec::new(),
+            ..MailboxTree::default()
         }))
     }
 }

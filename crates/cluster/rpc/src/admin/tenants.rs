@@ -29,6 +29,7 @@ mailstore::tenant_calls!(admin_service {
     shared_account_add(add) = admin::SHARED_ACCOUNT_ADD(add);
     member_list(account) as Collected = admin::MEMBER_LIST(account);
     member_change(account, added, removed) = admin::MEMBER_CHANGE(MemberChangeRequest { account, added, removed });
+    account_convert(account, members) = admin::ACCOUNT_CONVERT(AccountConvertRequest { account, members });
 });
 
 messages! {
@@ -46,7 +47,7 @@ messages! {
     SharedAccountAdd => SharedAccountAddRequest { address as NewAddress, members, limits, idempotency_key };
     UseWatch => UseWatch { since, now };
     MemberEntry => MemberEntry { account => id, address, state };
-    AclEntry => AclEntry { mailbox, to => address, rights, denied, is_blocked => blocked };
+    AclEntry => AclEntry { mailbox, to => address, account, rights, denied, is_blocked => blocked };
     (AccountSelector, AclChange) [(account, AclChange { mailbox, to, rights, denied })]
         => AclSetRequest { account, mailbox, to => address, rights, denied };
 }

@@ -47,6 +47,8 @@ calls! {
         = mail::ANNOTATIONS(AnnotationsRequest { caller, query => encoded_query }) for Session via requests;
     fn access(caller: &Caller, mailbox: Option<&MailboxName>) -> AccountAccess as Chunks
         = mail::ACCESS(AccessRequest { caller, mailbox }) for Session via requests;
+    fn acl(caller: &Caller, mailbox: &MailboxName) -> AccountAccess as Chunks
+        = mail::ACL(AclRequest { caller, mailbox }) for Session via requests;
     fn transferred(caller: &Caller, mailbox: MailboxId, number: TransferNumber) -> Option<TransferState>
         = mail::TRANSFERRED(TransferredRequest { caller, mailbox, number }) for Session via requests;
     fn messages(caller: &Caller, mailbox: MailboxId, uids: UidSet, parts: MessageParts)

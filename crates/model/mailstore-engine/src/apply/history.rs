@@ -38,7 +38,7 @@ pub(super) fn record(
     let mut items = mail::describe(work, policy, command, reply)?;
     items.extend(settings::describe(work, command));
     if let Command::Account(AccountCommand::Members(command)) = command {
-        items.extend(settings::describe_members(work, command)?);
+        items.extend(settings::describe_members(work, policy, command)?);
     }
     if let Reply::Secured(disabled) = reply
         && policy.has_full_history

@@ -3,14 +3,15 @@
 use super::workspace::{WorkEvent, Workspace};
 use super::{Abort, forwarding, mailbox, rights};
 use crate::layout::key;
+use crate::layout::rights::SharerRow;
 use crate::read;
 use mailstore::address::Address;
 use mailstore::border::{AccountMarks, BorderError};
 use mailstore::domain::DomainName;
 use mailstore::error::Rejection;
 use mailstore::forwarding::{Forward, ForwardingCommand, ForwardingError};
-use mailstore::ids::AccountId;
-use mailstore::limits::MEMBERS_MAX;
+use mailstore::ids::{AccountId, MailboxId};
+use mailstore::limits::{MAILBOXES_MAX, MEMBERS_MAX};
 use mailstore::login_method::LoginMethod;
 use mailstore::mailbox::SpecialUse;
 use mailstore::members::{Conversion, Members, MembersCommand, MembersError};
@@ -31,7 +32,38 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &MembersCommand) -> Result<
             change(work, &[(*account, address.clone())].into(), &Members::new())
         }
         MembersCommand::Convert(conversion) => convert(work, conversion),
+        MembersCommand::Subscribe { account, mailbox, subscribed } => {
+            subscribe(work, *account, *mailbox, *subscribed)
+        }
+        // The history sees every command.
+        MembersCommand::RecordSending => Ok(()),
     }
+}
+
+/// Changes the subscription of this account to a mailbox of one that has it as a member.
+fn subscribe(
+    work: &mut Workspace<'_>,
+    account: AccountId,
+    mailbox: MailboxId,
+    subscribed: bool,
+) -> Result<(), Abort> {
+    work.check_not_removed()?;
+    let key = key::sharer(account);
+    let row = work.stored().get(&key)?.as_ref().map(SharerRow::decode).transpose()?;
+    let mut row = row.filter(|row| row.member_of.is_some()).ok_or(Rejection::NoSuchMailbox)?;
+    match (row.unsubscribed.contains(&mailbox), subscribed) {
+        (true, true) => row.unsubscribed.retain(|other| *other != mailbox),
+        (false, false) => row.unsubscribed.push(mailbox),
+        (true, false) | (false, true) => return Ok(()),
+    }
+    // Nothing tells this account of a deleted mailbox, so the oldest gives way.
+    if row.unsubscribed.len() > MAILBOXES_MAX as usize {
+        row.unsubscribed.remove(0);
+    }
+    work.put(key, row.encode());
+    work.next_modseq()?;
+    work.notify(WorkEvent::Tree);
+    Ok(())
 }
 
 /// The account may have moved since the caller chose the members.

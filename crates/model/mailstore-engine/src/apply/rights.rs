@@ -22,8 +22,7 @@ use mailstore::reply::Reply;
 use mailstore::rights::{Grant, GrantChange, Grantee, Rights, SharingNotice};
 use mailstore::transfer::TransferNumber;
 
-/// Changes an ACL entry. An entry for another account under the grantee's current address is dropped: the address now
-/// resolves to the grantee, so the stale entry could never be revoked.
+/// Changes an ACL entry. Old log entries also drop the entry of another account that had the grantee's address.
 pub(super) fn change(work: &mut Workspace<'_>, change: &GrantChange) -> Result<Reply, Abort> {
     let mailbox = work.name(&change.mailbox)?.mailbox;
     let mailbox = mailbox.ok_or(Rejection::NoSuchMailbox)?;
@@ -39,9 +38,11 @@ pub(super) fn change(work: &mut Workspace<'_>, change: &GrantChange) -> Result<R
     }
     let mut grants = stored(work, mailbox)?;
     let count = grants.len();
-    let former = grants.iter().filter(|grant| is_stale(&grant.to, &change.to));
-    let mut left: BTreeSet<AccountId> = former.filter_map(|grant| grant.to.account()).collect();
-    grants.retain(|grant| !is_stale(&grant.to, &change.to));
+    let mut left = BTreeSet::new();
+    if !work.keeps_former_holders {
+        let former = grants.extract_if(.., |grant| is_stale(&grant.to, &change.to));
+        left.extend(former.filter_map(|grant| grant.to.account()));
+    }
     let known = grants.iter().position(|grant| grant.to.is_same(&change.to));
     let before = match known {
         Some(index) => grants.remove(index),
@@ -381,10 +382,8 @@ pub(super) fn remove_grantee(work: &mut Workspace<'_>, account: AccountId) -> Re
 /// later one may leave a stale record, which leads to no mailboxes.
 pub(super) fn record_notice(work: &mut Workspace<'_>, notice: &SharingNotice) -> Result<Reply, Abort> {
     let key = key::sharer(notice.account);
-    let known = match work.stored().get(&key)? {
-        Some(row) => Some(SharerRow::decode(&row)?.number),
-        None => None,
-    };
+    let stored = work.stored().get(&key)?.as_ref().map(SharerRow::decode).transpose()?;
+    let known = stored.as_ref().map(|row| row.number);
     if known.is_some_and(|known| known >= notice.number) {
         return Ok(Reply::Done);
     }
@@ -396,7 +395,11 @@ pub(super) fn record_notice(work: &mut Workspace<'_>, notice: &SharingNotice) ->
         (true, Some(_)) | (false, None) => {}
     }
     if notice.shares {
-        let row = SharerRow { number: notice.number, member_of: notice.member_of.clone() };
+        let unsubscribed = match stored {
+            Some(row) if notice.member_of.is_some() => row.unsubscribed,
+            Some(_) | None => Vec::new(),
+        };
+        let row = SharerRow { number: notice.number, member_of: notice.member_of.clone(), unsubscribed };
         work.put(key, row.encode());
     } else {
         work.delete(key);

@@ -61,6 +61,8 @@ pub(super) struct Workspace<'a> {
     pub(super) is_discarding: bool,
     /// Whether the end of a hold on the outgoing queue is recorded.
     pub(super) records_release: bool,
+    /// Whether a grant leaves the entry of another account that had the same address.
+    pub(super) keeps_former_holders: bool,
     /// Whether the entry's time may be wrong, so that nothing expires.
     pub(super) is_clock_doubted: bool,
     /// Whether the entry is of feature level 13, where a takeover keeps what its remedies need.
@@ -175,6 +177,7 @@ impl<'a> Workspace<'a> {
             has_wide_limits: false,
             is_discarding: false,
             records_release: false,
+            keeps_former_holders: false,
             is_clock_doubted: false,
             has_remedies: false,
             keeps_expunged: false,

@@ -7,14 +7,14 @@ use super::row::{self, read, write};
 use mailstore::address::Address;
 use mailstore::codec::{Wire, proto};
 use mailstore::error::DecodeError;
-use mailstore::ids::AccountId;
+use mailstore::ids::{AccountId, MailboxId};
 use mailstore::members::Members;
 use mailstore::rights::Grant;
 use mailstore::transfer::TransferNumber;
 
 messages! {
     SharingRow => SharingRow { number, shares, member_of, acknowledged => noted };
-    SharerRow => SharerRow { number, member_of };
+    SharerRow => SharerRow { number, member_of, unsubscribed };
     MembersRow => AccountMembersRow { members, former };
 }
 
@@ -52,6 +52,8 @@ pub(crate) struct SharerRow {
     pub(crate) number: TransferNumber,
     /// The sharer's address, if this account is its member.
     pub(crate) member_of: Option<Address>,
+    /// The sharer's mailboxes from which this member has unsubscribed, oldest first.
+    pub(crate) unsubscribed: Vec<MailboxId>,
 }
 
 impl SharerRow {

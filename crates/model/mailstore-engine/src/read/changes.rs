@@ -61,11 +61,12 @@ pub fn mailbox_tree(rows: &dyn ReadRows) -> Result<MailboxTree, ReadError> {
         });
         Ok(true)
     })?;
-    Ok(MailboxTree {
-        entries,
-        sharers: sharers(rows)?,
-        memberships: memberships(rows)?.into_keys().collect(),
-    })
+    let mut tree = MailboxTree { entries, sharers: sharers(rows)?, ..MailboxTree::default() };
+    if !tree.sharers.is_empty() {
+        tree.memberships = memberships(rows)?.into_keys().collect();
+        tree.unsubscribed = super::rights::unsubscribed(rows)?;
+    }
+    Ok(tree)
 }
 
 /// Returns all mailboxes, ascending by ID.

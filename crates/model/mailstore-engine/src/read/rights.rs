@@ -1,6 +1,6 @@
 //! Users' rights in the mailboxes of an account.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::ReadError;
 use super::account::counters;
@@ -262,6 +262,17 @@ pub fn memberships(rows: &dyn ReadRows) -> Result<BTreeMap<AccountId, Address>, 
         if let Some(address) = SharerRow::decode(row)?.member_of {
             found.insert(key::account_in(key)?, address);
         }
+        Ok(true)
+    })?;
+    Ok(found)
+}
+
+/// Returns the mailboxes from which this account has unsubscribed, in the accounts that have it as a member.
+pub(super) fn unsubscribed(rows: &dyn ReadRows) -> Result<BTreeSet<(AccountId, MailboxId)>, ReadError> {
+    let mut found = BTreeSet::new();
+    scan(rows, &key::all_sharers(), &mut |key, row| {
+        let account = key::account_in(key)?;
+        found.extend(SharerRow::decode(row)?.unsubscribed.into_iter().map(|mailbox| (account, mailbox)));
         Ok(true)
     })?;
     Ok(found)

@@ -84,5 +84,7 @@ oneofs! {
         Change => Change(AccountMembersChange { added, removed }),
         Restore(account, address) => Restore(AccountMember { account, address }),
         Convert(conversion) => Convert(conversion as Boxed),
+        Subscribe => Subscribe(MemberSubscription { account, mailbox, subscribed }),
+        RecordSending => RecordSending,
     };
 }

@@ -8,7 +8,7 @@ use super::field::{join_flags, required, split_flags};
 use super::{Required, Wire, proto};
 use crate::command::Expire;
 use crate::error::DecodeError;
-use crate::ids::{MailboxId, ModSeq};
+use crate::ids::{AccountId, MailboxId, ModSeq};
 use crate::mailbox::{Mailbox, SpecialUse};
 use crate::message::{MessageRecord, MessageState, NewMessage};
 use crate::name::MailboxName;
@@ -25,7 +25,8 @@ messages! {
     };
     (MailboxName, SpecialUse) [(name, special_use)] => NewMailbox { name, special_use };
     (MailboxId, MailboxName) [(id, name)] => SavedMailboxId { id, name };
-    MailboxTree => MailboxTree { entries, sharers, memberships };
+    (AccountId, MailboxId) [(account, mailbox)] => MemberMailbox { account, mailbox };
+    MailboxTree => MailboxTree { entries, sharers, memberships, unsubscribed };
     TreeEntry => TreeEntry { name, mailbox, subscribed };
     MailboxSummary => MailboxGlance { mailbox as Required, first_unseen };
     MailboxChanges => MailboxChanges { mailbox as Required, since, changed as Required, vanished };

@@ -128,6 +128,9 @@ impl AccountCommand {
             Self::Members(MembersCommand::Change { removed, .. }) => {
                 Properties { revokes: !removed.is_empty(), ..PLAIN }
             }
+            Self::Members(MembersCommand::Subscribe { .. } | MembersCommand::RecordSending) => {
+                Properties { feature_level: 17, ..PLAIN }
+            }
             Self::ChangeLogin(change) => of_login(change),
             Self::Border(command) => of_border(command),
             Self::Support(command) => of_support(command),

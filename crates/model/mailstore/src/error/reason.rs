@@ -90,6 +90,9 @@ causes! {
             "the target {address} is pending; create its account, or remove it from the targets";
         NoReader = "no_reader", "no target is an account of the same domain, so nobody could read the mail";
         MemberNeeded = "member_needed", "an account without a password needs at least one member";
+        SharedAccount = "shared_account",
+            "nobody logs in to a shared account, so this setting would have no effect; set it for its members instead";
+        NotServedHere = "not_served_here", "the old server still has this account's mail; cut the account over first";
         NotAMember { address: Box<str> } = "not_a_member", "{address} is not a member";
         IneligibleMember { address: Box<str> } = "ineligible_member",
             "{address} cannot be a member: only other accounts of the same domain can; a forward reaches team addresses and \

@@ -12,6 +12,7 @@ use crate::domain::DomainName;
 use crate::envelope_address::EnvelopeAddress;
 use crate::error::{Rejection, StoreError};
 use crate::ids::AccountId;
+use crate::members::SentMail;
 pub use crate::message::{DeliveryContent, MessageKey};
 use crate::support::SendingVerdict;
 
@@ -141,6 +142,10 @@ pub trait MtaDirectory: Send + Sync {
         recipients: u32,
         is_dry_run: bool,
     ) -> Result<SendingVerdict, StoreError>;
+
+    /// Records mail in the history of each account that the user has sent it as, and of which they are a member. It waits only briefly,
+    /// and a failure is logged: the mail leaves in any case.
+    async fn record_sending(&self, login: &Address, mail: &SentMail);
 }
 
 /// An upload in progress for several recipients.

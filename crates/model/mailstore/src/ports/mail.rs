@@ -78,6 +78,12 @@ port! {
         /// [`Rejection::NoSuchMailbox`](crate::Rejection::NoSuchMailbox), or if the storage is unavailable.
         async fn access(&self, caller: &Caller, mailbox: Option<&MailboxName>) -> Result<AccountAccess, StoreError>;
 
+        /// Like [`access`](Self::access) for one mailbox, and looks up the present address of each grantee within the borders.
+        ///
+        /// # Errors
+        /// As [`access`](Self::access).
+        async fn acl(&self, caller: &Caller, mailbox: &MailboxName) -> Result<AccountAccess, StoreError>;
+
         /// Returns the state of a transfer from a mailbox to another account; `None` if it is unknown or no longer
         /// retained.
         async fn transferred(

@@ -216,4 +216,9 @@ pub trait Authentication: Send + Sync {
         let _ = address;
         Err(StoreError::unavailable("this storage implementation does not support other accounts"))
     }
+
+    /// Returns the account with this login address or alias, if there is one. A renamed account may have its former address as an alias.
+    async fn owner_at(&self, address: &Address) -> Result<Option<AccountId>, StoreError> {
+        self.account_at(address).await
+    }
 }

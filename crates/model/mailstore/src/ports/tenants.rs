@@ -17,6 +17,7 @@ pub use crate::members::MemberEntry;
 pub use crate::name::MailboxName;
 pub use crate::query::AccountInfo;
 pub use crate::rights::Rights;
+pub use crate::support::Inventory;
 pub use crate::time::Timestamp;
 
 /// A part of the accounts of a domain, which are ordered by id.
@@ -35,6 +36,8 @@ pub struct AclEntry {
     pub mailbox: MailboxName,
     /// The grantee's address or `*@domain`; `None` for `anyone`.
     pub to: Option<Address>,
+    /// The grantee, if it is one account. `to` is its present address, or beyond a border the one that it had.
+    pub account: Option<AccountId>,
     /// The rights granted.
     pub rights: Rights,
     /// The negative rights.
@@ -167,6 +170,13 @@ port! {
         /// [`StoreError::Refused`] if an added address is not that of another account in the same domain,
         /// [`Rejection::Members`](crate::Rejection::Members), or as [`account_show`](super::Administration::account_show).
         async fn member_change(&self, account: &AccountSelector, added: Vec<Address>, removed: Vec<Address>) -> Result<(), StoreError>;
+
+        /// Turns a user's account into a shared one: adds members, removes its login, and disables its inventory, which it returns.
+        /// An interrupted call can be repeated.
+        ///
+        /// # Errors
+        /// As [`member_change`](Self::member_change).
+        async fn account_convert(&self, account: &AccountSelector, members: Vec<Address>) -> Result<Inventory, StoreError>;
     }
 }
 

@@ -88,10 +88,15 @@ async fn change(
     let grants = if is_waiver { Vec::new() } else { administered(&location).await?.1 };
     let refusal_at = Instant::now() + REFUSAL_TIME;
     let (name, denied) = split_identifier(identifier);
-    let Some(to) = grantee(connection, name, &grants).await? else {
+    // Rights are taken from whomever GETACL lists under the name: one who is gone or beyond a border may share it with its next holder.
+    let mut grantees = if added == Rights::NONE { listed(name, &grants) } else { Vec::new() };
+    if grantees.is_empty() {
+        grantees.extend(grantee(connection, name).await?);
+    }
+    if grantees.is_empty() {
         return refuse_grantee(refusal_at).await;
-    };
-    if to.account() == Some(location.store.account()) {
+    }
+    if grantees.iter().any(|to| to.account() == Some(location.store.account())) {
         let taken = if denied { added } else { removed.without(added) };
         return Ok(if taken == Rights::NONE {
             Completion::ok("The owner has all rights")
@@ -99,11 +104,22 @@ async fn change(
             Completion::no(ResponseCode::Cannot, "The owner of a mailbox keeps all rights")
         });
     }
-    let change = GrantChange { mailbox: location.name, to, denied, removed, added };
-    match location.store.change_mailboxes(MailboxCommand::Grant(change)).await {
-        Err(StoreError::Rejected(Rejection::NoSuchAddress)) => refuse_grantee(refusal_at).await,
-        changed => Ok(changed.map(|_| Completion::ok("Changed"))?),
+    for to in grantees {
+        let change = GrantChange { mailbox: location.name.clone(), to, denied, removed, added };
+        match location.store.change_mailboxes(MailboxCommand::Grant(change)).await {
+            Ok(_) => {}
+            Err(StoreError::Rejected(Rejection::NoSuchAddress)) => return refuse_grantee(refusal_at).await,
+            Err(error) => return Err(error.into()),
+        }
     }
+    Ok(Completion::ok("Changed"))
+}
+
+/// Returns the grantees that GETACL lists under a name.
+fn listed(name: &str, grants: &[Grant]) -> Vec<Grantee> {
+    let spellings = Address::candidates(name);
+    let all = grants.iter().map(|grant| &grant.to);
+    all.filter(|to| to.address().is_some_and(|address| spellings.contains(&address))).cloned().collect()
 }
 
 async fn refuse_grantee(at: Instant) -> CommandResult {
@@ -120,7 +136,7 @@ fn split_identifier(identifier: &str) -> (&str, bool) {
 }
 
 /// Resolves a name to its grantee; `None` if there is no such user.
-async fn grantee(connection: &Connection, name: &str, grants: &[Grant]) -> Result<Option<Grantee>, Failure> {
+async fn grantee(connection: &Connection, name: &str) -> Result<Option<Grantee>, Failure> {
     if name == ANYONE {
         return Ok(Some(Grantee::Anyone));
     }
@@ -132,14 +148,12 @@ async fn grantee(connection: &Connection, name: &str, grants: &[Grant]) -> Resul
     if let Some(account) = authentication.account_at(&address).await? {
         return Ok(Some(Grantee::Account { account, address }));
     }
-    // The user's address may have changed, while GETACL still lists the old one.
-    let known = grants.iter().find(|grant| grant.to.address().as_ref() == Some(&address));
-    Ok(known.map(|grant| grant.to.clone()).or_else(|| Grantee::for_wildcard(&address)))
+    Ok(Grantee::for_wildcard(&address))
 }
 
 /// Returns a mailbox's access information and grants, if the user has the administer right.
 async fn administered(location: &MailboxLocation) -> Result<(AccountAccess, Vec<Grant>), Failure> {
-    let mut access = location.store.access(Some(&location.name)).await?;
+    let mut access = location.store.acl(&location.name).await?;
     let mailbox = access.mailboxes.pop().ok_or(Rejection::NoSuchMailbox)?;
     if mailbox.rights.contains(Rights::ADMINISTER) {
         Ok((access, mailbox.grants))
@@ -174,9 +188,9 @@ pub(super) async fn list_rights(
     identifier: &str,
 ) -> CommandResult {
     let location = connection.location(mailbox).await?;
-    let (_, grants) = administered(&location).await?;
+    administered(&location).await?;
     let (name, denied) = split_identifier(identifier);
-    let to = grantee(connection, name, &grants).await?;
+    let to = grantee(connection, name).await?;
     let is_owner = to.and_then(|to| to.account()) == Some(location.store.account());
     let all = Rights::ALL.to_string();
     let (required, optional) = match (is_owner, denied) {

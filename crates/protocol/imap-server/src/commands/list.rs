@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use imap_wire::command::{BasicList, List};
 use imap_wire::list_match::Pattern;
-use imap_wire::response::{self, ChildInfo, ListAttribute, ListForm, ListResponse};
+use imap_wire::response::{self, ChildInfo, ListAttribute, ListForm, ListResponse, ResponseCode};
 use imap_wire::types::{Capability, ListReturn, ListSelection, MailboxName, StatusItem};
 use mailstore::mailbox::{Mailbox, SpecialUse};
 use mailstore::name::{self, normal_form};
@@ -137,9 +137,13 @@ async fn load(
 }
 
 /// An incomplete list is no failure: mbsync and Roundcube would then lose the user's own mailboxes too.
+///
+/// It is one if a member's subscriptions are missing, because Thunderbird would delete its copies of those mailboxes.
 fn completion(visible: &VisibleMailboxes) -> Completion {
     if visible.is_complete() {
         Completion::ok("Listed")
+    } else if visible.lacks_membership() {
+        Completion::no(ResponseCode::Unavailable, "Listed; some shared mailboxes are unavailable now")
     } else {
         Completion::ok("Listed; some shared mailboxes are unavailable now")
     }

@@ -112,7 +112,7 @@ impl Connection {
             return Ok(MailboxLocation::own(own, name));
         };
         let rest = MailboxName::parse(rest).map_err(Rejection::Name)?;
-        let account = self.services.logins.authentication.account_at(&owner);
+        let account = self.services.logins.authentication.owner_at(&owner);
         let (known, account) = join(own.access(Some(&name)), account).await;
         match known {
             // Users may have created mailboxes with such names before the namespace existed.
@@ -133,7 +133,7 @@ impl Connection {
         let Some((owner, ANY)) = split_owner(&below, &self.services.options) else {
             return Ok(None);
         };
-        let account = self.services.logins.authentication.account_at(&owner).await?;
+        let account = self.services.logins.authentication.owner_at(&owner).await?;
         let account = account.unwrap_or_else(|| decoy_account(owner.as_str()));
         Ok(Some(self.own_store()?.for_account(account)))
     }

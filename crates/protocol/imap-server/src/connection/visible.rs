@@ -44,6 +44,8 @@ pub(crate) struct VisibleMailboxes {
     has_unknown_owner: bool,
     /// The prefixes of the accounts that responded.
     answered: BTreeSet<Arc<str>>,
+    /// The prefixes of the accounts that have the user as a member, also under a former address. Stored subscriptions do not count there.
+    joined: BTreeSet<Arc<str>>,
 }
 
 impl VisibleMailboxes {
@@ -58,7 +60,20 @@ impl VisibleMailboxes {
         let missing = visible.missing_owners().await;
         let missing = missing.difference(&sharers).copied().collect();
         visible.add_shared_from(&missing, public).await;
+        visible.drop_stored_subscriptions();
         Ok(visible)
+    }
+
+    /// Drops the subscriptions by name that have no mailbox, in the accounts that have the user as a member.
+    fn drop_stored_subscriptions(&mut self) {
+        if self.joined.is_empty() {
+            return;
+        }
+        let options = &self.own.services().options;
+        Arc::make_mut(&mut self.tree).entries.retain(|entry| {
+            entry.mailbox.is_some()
+                || owners_level(&entry.name, options).is_none_or(|level| !self.joined.contains(&*level))
+        });
     }
 
     /// Loads only the user's own mailboxes.
@@ -71,13 +86,47 @@ impl VisibleMailboxes {
         self.unreachable.is_empty() && !self.has_unknown_owner
     }
 
+    /// Returns whether an account that has the user as a member did not respond, and not even the names of its mailboxes are known.
+    pub(crate) fn lacks_membership(&self) -> bool {
+        let last_listed = &self.own.services().last_listed;
+        self.silent_memberships().into_iter().any(|account| last_listed.get(account).is_none())
+    }
+
+    fn silent_memberships(&self) -> Vec<AccountId> {
+        self.tree.memberships.iter().copied().filter(|account| self.unreachable.contains(account)).collect()
+    }
+
+    /// Adds the last known mailboxes of the accounts that have the user as a member and did not respond. Returns their names.
+    fn presume_memberships(&mut self) -> BTreeSet<MailboxName> {
+        let mut presumed = BTreeSet::new();
+        let mut entries = Vec::new();
+        let services = self.own.services();
+        for account in self.silent_memberships() {
+            for (id, name) in services.last_listed.get(account).as_deref().unwrap_or_default() {
+                self.joined.extend(owners_level(name, &services.options).map(Arc::<str>::from));
+                entries.push(TreeEntry {
+                    name: name.clone(),
+                    mailbox: Some(unknown_mailbox(name.clone())),
+                    subscribed: !self.tree.unsubscribed.contains(&(account, *id)),
+                });
+            }
+        }
+        self.drop_stored_subscriptions();
+        let all = &mut Arc::make_mut(&mut self.tree).entries;
+        entries.retain(|new| all.binary_search_by(|entry| entry.name.cmp(&new.name)).is_err());
+        presumed.extend(entries.iter().map(|entry| entry.name.clone()));
+        all.extend(entries);
+        all.sort_by(|one, other| one.name.cmp(&other.name));
+        presumed
+    }
+
     /// Lets the subscribed mailboxes of the owners that did not respond exist, and returns their names. A client deletes its copy of
     /// a mailbox that is no longer listed. Nothing else is known of them.
     pub(crate) fn presume_subscribed(&mut self) -> BTreeSet<MailboxName> {
-        let mut presumed = BTreeSet::new();
         if self.is_complete() {
-            return presumed;
+            return BTreeSet::new();
         }
+        let mut presumed = self.presume_memberships();
         for entry in &mut Arc::make_mut(&mut self.tree).entries {
             let level = owners_level(&entry.name, &self.own.services().options);
             if entry.subscribed
@@ -99,6 +148,7 @@ impl VisibleMailboxes {
             unreachable: BTreeSet::new(),
             has_unknown_owner: false,
             answered: BTreeSet::new(),
+            joined: BTreeSet::new(),
         }
     }
 
@@ -116,7 +166,14 @@ impl VisibleMailboxes {
                     // An address containing the separator would span two levels.
                     if is_public || !access.owner.as_str().contains(SEPARATOR) {
                         let level: Arc<str> = level_of(&access.owner, is_public).into();
-                        found.extend(named(access.mailboxes, &store, &level));
+                        let mailboxes: Vec<_> = named(access.mailboxes, &store, &level).collect();
+                        if self.tree.memberships.contains(&store.account()) {
+                            let listing =
+                                mailboxes.iter().map(|(name, _, access)| (access.mailbox.id, name.clone()));
+                            self.own.services().last_listed.put(store.account(), listing.collect());
+                            self.joined.insert(Arc::clone(&level));
+                        }
+                        found.extend(mailboxes);
                         self.answered.insert(level);
                     }
                 }
@@ -147,29 +204,44 @@ impl VisibleMailboxes {
         let missing = missing.filter(|entry| is_open(&entry.name));
         let owners: BTreeSet<Address> =
             missing.filter_map(|entry| Some(split_owner(&entry.name, &services.options)?.0)).collect();
-        let owners = owners.into_iter().take(MISSING_OWNERS_MAX);
-        let asked: Vec<_> = owners.map(|owner| account_at(services, owner)).collect();
+        let owners: Vec<_> = owners.into_iter().take(MISSING_OWNERS_MAX).collect();
+        let asked: Vec<_> = owners.iter().map(|owner| account_at(services, owner.clone())).collect();
         let found: Vec<_> = stream::iter(asked).buffered(ACCOUNTS_AT_ONCE).collect().await;
         self.has_unknown_owner |= found.iter().any(Result::is_err);
-        found.into_iter().filter_map(|account| account.ok().flatten()).collect()
+        let mut accounts = BTreeSet::new();
+        for (address, account) in owners.iter().zip(found) {
+            let Ok(Some(account)) = account else { continue };
+            // An account that does not respond keeps the stored subscriptions, unless its mailboxes are known.
+            let is_known =
+                !self.unreachable.contains(&account) || services.last_listed.get(account).is_some();
+            if is_known && self.tree.memberships.contains(&account) {
+                self.joined.insert(level_of(address, false).into());
+            }
+            accounts.insert(account);
+        }
+        accounts
     }
 
     /// Merges other users' mailboxes into the tree, under the names that this user sees.
     fn add(&mut self, shared: Vec<SharedMailbox>) {
-        let entries = &mut Arc::make_mut(&mut self.tree).entries;
+        let MailboxTree { entries, memberships, unsubscribed, .. } = Arc::make_mut(&mut self.tree);
         let mut added = Vec::new();
         for (name, location, access) in shared {
+            let owner = location.store.account();
+            let is_member = memberships.contains(&owner);
+            let subscribed = is_member && !unsubscribed.contains(&(owner, access.mailbox.id));
             // A subscription may already have created the entry.
             let known = entries.binary_search_by(|entry| entry.name.cmp(&name));
             match known.ok().and_then(|index| entries.get_mut(index)) {
                 // One of the user's own mailboxes has that name; see `Connection::location`.
                 Some(entry) if entry.mailbox.is_some() => continue,
-                Some(entry) => entry.mailbox = Some(access.mailbox),
-                None => added.push(TreeEntry {
-                    name: name.clone(),
-                    mailbox: Some(access.mailbox),
-                    subscribed: false,
-                }),
+                Some(entry) => {
+                    entry.mailbox = Some(access.mailbox);
+                    entry.subscribed = subscribed || (entry.subscribed && !is_member);
+                }
+                None => {
+                    added.push(TreeEntry { name: name.clone(), mailbox: Some(access.mailbox), subscribed })
+                }
             }
             self.others.insert(name, (location, access.rights));
         }
@@ -234,10 +306,10 @@ fn unknown_mailbox(name: MailboxName) -> Mailbox {
     Mailbox::empty(MailboxId(0), name, UidValidity::MIN, ModSeq::ZERO, Timestamp(0))
 }
 
-/// Resolves an address to its account.
+/// Resolves a login address or an alias to its account.
 async fn account_at(services: &Services, address: Address) -> Result<Option<AccountId>, StoreError> {
     const TIMED_OUT: StoreError = StoreError::unavailable("timed out looking up the mailbox owner");
-    let asked = services.logins.authentication.account_at(&address);
+    let asked = services.logins.authentication.owner_at(&address);
     let result = tokio::time::timeout(QUERY_TIMEOUT, asked).await;
     result.unwrap_or(Err(TIMED_OUT)).inspect_err(status::log)
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use mailstore::address::Address;
+use mailstore::members::SentMail;
 use mailstore::ports::MtaDirectory;
 use mailstore::support::SendingVerdict;
 use tokio::time::timeout;
@@ -29,6 +30,9 @@ pub(crate) struct SendingQuery {
     client: String,
     state: String,
     recipients: u32,
+    sender: String,
+    recipient: String,
+    queue_id: String,
 }
 
 impl SendingQuery {
@@ -45,6 +49,9 @@ impl SendingQuery {
             b"recipient_count" => self.recipients = text.parse().unwrap_or_default(),
             b"sasl_username" => self.login = text.into_owned(),
             b"client_address" => self.client = text.into_owned(),
+            b"sender" => self.sender = text.into_owned(),
+            b"recipient" => self.recipient = text.into_owned(),
+            b"queue_id" => self.queue_id = text.into_owned(),
             _ => {}
         }
     }
@@ -56,7 +63,10 @@ impl SendingQuery {
         storage_max: Duration,
     ) -> (Outcome, &'static str) {
         match timeout(storage_max, self.verdict(directory)).await.ok().flatten() {
-            Some(SendingVerdict::Allowed) => (Outcome::Ok, "dunno"),
+            Some(SendingVerdict::Allowed) => {
+                self.record(directory).await;
+                (Outcome::Ok, "dunno")
+            }
             Some(SendingVerdict::Forbidden) => (Outcome::Refused, "550 5.7.1 This account may not send mail"),
             // Postfix then closes the connection.
             Some(SendingVerdict::LogInAgain) => {
@@ -73,15 +83,37 @@ impl SendingQuery {
         }
     }
 
+    /// Returns the number of recipients that the request is about, and whether they are only checked.
+    fn charge(&self) -> Option<(u32, bool)> {
+        Some(match (self.charging?, self.state.as_str()) {
+            (charging, "RCPT") => (1, charging == Charging::WholeMessage),
+            (Charging::WholeMessage, "END-OF-MESSAGE") => (self.recipients, false),
+            _ => (0, false),
+        })
+    }
+
+    /// Tells the history of a shared account that a member has sent as it.
+    async fn record(&self, directory: &dyn MtaDirectory) {
+        let (Some(login), Some((recipients @ 1.., false))) = (Address::parse(&self.login), self.charge())
+        else {
+            return;
+        };
+        let mail = SentMail {
+            senders: vec![self.sender.clone()],
+            recipients: recipients.into(),
+            recipient: self.recipient.clone(),
+            queue_id: self.queue_id.clone(),
+            protocol: "submission",
+            is_scheduled: false,
+        };
+        directory.record_sending(&login, &mail).await;
+    }
+
     async fn verdict(&self, directory: &dyn MtaDirectory) -> Option<SendingVerdict> {
         if self.login.is_empty() {
             return Some(SendingVerdict::Allowed);
         }
-        let (recipients, is_dry_run) = match (self.charging?, self.state.as_str()) {
-            (charging, "RCPT") => (1, charging == Charging::WholeMessage),
-            (Charging::WholeMessage, "END-OF-MESSAGE") => (self.recipients, false),
-            _ => (0, false),
-        };
+        let (recipients, is_dry_run) = self.charge()?;
         directory
             .admit_sender(&Address::parse(&self.login)?, self.client.parse().ok()?, recipients, is_dry_run)
             .await

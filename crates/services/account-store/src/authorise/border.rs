@@ -1,16 +1,23 @@
 //! The borders within which mailboxes are shared (`mailstore::sharing`).
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use futures::future::BoxFuture;
+use futures::{StreamExt, stream};
 use mailstore::address::Address;
 use mailstore::ports::{AclEntry, Caller};
-use mailstore::rights::{GrantChange, Grantee, Rights};
+use mailstore::rights::{Grant, GrantChange, Grantee, Rights};
 use mailstore::sharing::{Party, SharingPolicy, SharingRules, Visitor};
 use mailstore::{AccountId, Rejection, StoreError};
 use mailstore_engine::read;
 use topology::FeatureLevel;
 
+use super::lookup::User;
 use crate::store::AccountStore;
 use crate::tables;
+
+/// Maximum number of grantees that one list looks up at the same time.
+const LOOKUPS_AT_ONCE: usize = 32;
 
 /// The site's settings for sharing.
 #[derive(Clone, Debug, Default)]
@@ -117,14 +124,63 @@ impl AccountStore {
         if is_allowed { Ok(()) } else { Err(Rejection::NoSuchAddress.into()) }
     }
 
-    /// Returns whether the ACL has an entry for the grantee of a change, or under their address.
+    /// Returns whether the ACL has an entry for the grantee of a change.
     async fn is_listed(&self, owner: AccountId, change: &GrantChange) -> Result<bool, StoreError> {
         let mailbox = change.mailbox.clone();
         let access = self.read_account(owner, move |rows| {
             tables::access(rows, &Visitor::unrestricted(owner), Some(&mailbox))
         });
         let mut grants = access.await?.mailboxes.into_iter().flat_map(|mailbox| mailbox.grants);
-        Ok(grants.any(|grant| grant.to.is_same(&change.to) || grant.to.address() == change.to.address()))
+        Ok(grants.any(|grant| grant.to.is_same(&change.to)))
+    }
+
+    /// Gives the grantees in an account's ACLs their present addresses. One keeps the stored address if they are gone, do not answer,
+    /// or lie beyond a border of the owner or the reader: a new address there is the business of another customer.
+    ///
+    /// # Errors
+    /// If the group of the owner or the reader is unavailable.
+    pub fn show_grantees<'a>(
+        &'a self,
+        owner: AccountId,
+        reader: AccountId,
+        grants: &'a mut [Grant],
+    ) -> BoxFuture<'a, Result<(), StoreError>> {
+        Box::pin(async move {
+            let accounts: BTreeSet<_> = grants.iter().filter_map(|grant| grant.to.account()).collect();
+            if accounts.is_empty() {
+                return Ok(());
+            }
+            let owner = self.party(owner).await?.ok_or(Rejection::NoSuchAccount)?;
+            let reader = self.party(reader).await?.ok_or(Rejection::NoSuchAccount)?;
+            let lookups: Vec<_> = accounts.into_iter().map(|account| self.grantee(account)).collect();
+            let found: Vec<_> = stream::iter(lookups).buffered(LOOKUPS_AT_ONCE).collect().await;
+            let users: BTreeMap<_, _> = found.into_iter().flatten().collect();
+            let sees =
+                |side: &Party, user: &User| side.domain == user.party.domain || side.shares_with(&user.party);
+            for grant in grants {
+                if let Grantee::Account { account, address } = &mut grant.to
+                    && let Some(user) = users.get(&*account)
+                    && sees(&owner, user)
+                    && sees(&reader, user)
+                {
+                    address.clone_from(&user.address);
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Returns a grantee as they are now. A cached address could be that of its next holder already.
+    async fn grantee(&self, account: AccountId) -> Option<(AccountId, User)> {
+        let lookup = Box::pin(self.look_up(account, |_| false));
+        let found = self.silent_groups().wait_for(self.group_of(account), lookup).await;
+        match found.unwrap_or(Err(StoreError::unavailable("the group does not respond"))) {
+            Ok(user) => Some((account, user?)),
+            Err(error) => {
+                tracing::info!(grantee = %account, %error, "failed to look up a grantee; listing their stored address");
+                None
+            }
+        }
     }
 
     /// Returns the ACL entries of an account's mailboxes, ordered by mailbox.
@@ -136,11 +192,14 @@ impl AccountStore {
             let grants = self.read_messages(account, u64::MAX, |rows| Ok(read::all_grants(rows)?)).await?;
             let owner = self.party(account).await?.ok_or(Rejection::NoSuchAccount)?;
             let mut entries = Vec::with_capacity(grants.len());
-            for (mailbox, grant) in grants {
+            let (mailboxes, mut grants): (Vec<_>, Vec<_>) = grants.into_iter().unzip();
+            self.show_grantees(account, account, &mut grants).await?;
+            for (mailbox, grant) in mailboxes.into_iter().zip(grants) {
                 entries.push(AclEntry {
                     is_blocked: !self.reaches(&owner, &grant.to).await?,
                     mailbox,
                     to: grant.to.address(),
+                    account: grant.to.account(),
                     rights: grant.rights,
                     denied: grant.denied,
                 });

@@ -6,6 +6,7 @@ use mailstore::command::{AccountCommand, Command, MailboxCommand, MessageCommand
 use mailstore::ids::RequestId;
 use mailstore::imapsieve_event::IMAPSIEVE_SCRIPT_ENTRY;
 use mailstore::mailbox::SpecialUse;
+use mailstore::members::MembersCommand;
 use mailstore::name::MailboxName;
 use mailstore::ports::Caller;
 use mailstore::query::MailboxRef;
@@ -214,6 +215,7 @@ fn required_right(caller: &Caller, command: &Command) -> Right {
             | ScriptCommand::Rename { .. }
             | ScriptCommand::Activate(_),
         ) => Right::Change,
+        Command::Account(AccountCommand::Members(MembersCommand::Subscribe { .. })) => Right::Change,
         Command::Account(AccountCommand::SetLimits(_)) => Right::SetLimits,
         Command::Account(_)
         | Command::Address(_)

@@ -4,6 +4,7 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use lru::LruCache;
+use mailstore::address::Address;
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::query::AccountInfo;
 use mailstore::sharing::Party;
@@ -22,6 +23,7 @@ const REMOTE_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("not zero");
 /// What a decision on access needs to know about an account.
 #[derive(Clone)]
 pub(super) struct User {
+    pub(super) address: Address,
     /// The account's side of the borders.
     pub(super) party: Party,
     pub(super) standing: Standing,
@@ -70,6 +72,7 @@ impl AccountStore {
             Ok(info) => Ok(Some(User {
                 party: self.sharing_rules().party(&info.account.address, info.domain_policy.sharing),
                 standing: Standing::from(&info),
+                address: info.account.address,
             })),
             Err(StoreError::Rejected(Rejection::NoSuchAccount)) => Ok(None),
             Err(error) => Err(error),

@@ -30,7 +30,7 @@ pub(crate) struct SilentGroups(Mutex<BTreeMap<GroupId, Instant>>);
 
 impl SilentGroups {
     /// Waits for a lookup in a group: briefly if that has just been silent, so that its outage delays few messages of other members.
-    async fn wait_for<T>(&self, group: GroupId, lookup: impl Future<Output = T>) -> Option<T> {
+    pub(super) async fn wait_for<T>(&self, group: GroupId, lookup: impl Future<Output = T>) -> Option<T> {
         let is_silent = self.0.lock().get(&group).is_some_and(|since| since.elapsed() < SILENCE_TIME);
         let patience = if is_silent { SILENT_LOOKUP_TIME_MAX } else { LOOKUP_TIME_MAX };
         let found = timeout(patience, lookup).await.ok();
@@ -44,14 +44,14 @@ impl SilentGroups {
 }
 
 impl AccountStore {
-    /// Returns the members of an account as they are now, ordered by address. Nothing is cached, because a former address may send
-    /// as the account for as long as it is listed.
+    /// Returns the members of an account as they are now, ordered by address and without purged ones. Nothing is cached,
+    /// because a former address may send as the account for as long as it is listed.
     pub fn member_entries<'a>(&'a self, owner: &'a AccountInfo) -> BoxFuture<'a, Vec<MemberEntry>> {
         Box::pin(async move {
             let party = self.party_of(owner);
             let members = owner.members.iter();
             let lookups = members.map(|(account, added_as)| self.member_entry(&party, *account, added_as));
-            let mut entries = join_all(lookups).await;
+            let mut entries: Vec<_> = join_all(lookups).await.into_iter().flatten().collect();
             entries.sort_by(|one, other| one.address.cmp(&other.address));
             entries
         })
@@ -74,6 +74,22 @@ impl AccountStore {
         owner.admits_member(&self.party_of(user))
     }
 
+    /// Returns the accounts that have a user as a member, as their notices have told.
+    ///
+    /// # Errors
+    /// If the user's account cannot be read.
+    pub async fn memberships(&self, user: AccountId) -> Result<Vec<MemberEntry>, StoreError> {
+        let stored =
+            self.read_account(user, |rows| Ok((tables::account_info(rows)?, read::memberships(rows)?)));
+        let (info, accounts) = stored.await?;
+        let entries = accounts.into_iter().map(|(account, address)| {
+            let is_active = self.is_membership_active(&info, &address);
+            let state = if is_active { MemberState::Active } else { MemberState::Blocked };
+            MemberEntry { account, address, state }
+        });
+        Ok(entries.collect())
+    }
+
     /// Refuses a member who wants to give up their rights.
     pub(super) async fn check_may_leave(&self, owner: AccountId, user: AccountId) -> Result<(), StoreError> {
         let is_member = self.read_account(owner, move |rows| Ok(read::is_member(rows, user)?));
@@ -83,7 +99,12 @@ impl AccountStore {
         Ok(())
     }
 
-    async fn member_entry(&self, owner: &Party, account: AccountId, added_as: &Address) -> MemberEntry {
+    async fn member_entry(
+        &self,
+        owner: &Party,
+        account: AccountId,
+        added_as: &Address,
+    ) -> Option<MemberEntry> {
         let lookup = async { self.router()?.stored_account(&AccountSelector::Id(account)).await };
         let found = self.silent_groups().wait_for(self.group_of(account), Box::pin(lookup)).await;
         let mut address = added_as.clone();
@@ -95,18 +116,20 @@ impl AccountStore {
                     address = info.account.address;
                 }
                 match info.account.state {
+                    // Its data may stay until the next scan.
+                    AccountState::Removed { purge_after } if purge_after <= self.steady_now() => return None,
                     AccountState::Removed { .. } => MemberState::Removed,
                     _ if !owner.admits_member(&party) => MemberState::Blocked,
                     AccountState::Active | AccountState::Suspended => MemberState::Active,
                 }
             }
-            Err(StoreError::Rejected(Rejection::NoSuchAccount)) => MemberState::Removed,
+            Err(StoreError::Rejected(Rejection::NoSuchAccount)) => return None,
             Err(error) => {
                 tracing::info!(member = %account, %error, "failed to look up a member, who cannot send as the account meanwhile");
                 MemberState::Unknown
             }
         };
-        MemberEntry { account, address, state }
+        Some(MemberEntry { account, address, state })
     }
 
     fn party_of(&self, info: &AccountInfo) -> Party {

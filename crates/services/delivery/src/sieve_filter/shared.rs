@@ -75,7 +75,8 @@ impl SharedMailboxes {
             return Ok(None);
         };
         let lookup = async {
-            match user.store.router()?.account_of_address(&address).await? {
+            // A renamed account may have its former address as an alias.
+            match user.store.router()?.address_holder(&address).await? {
                 // Beyond a border, the action fails at once, as for an unknown owner.
                 Some(owner) if user.store.is_within_borders(owner, user.account).await? => {
                     Ok(Some(owner).zip(MailboxName::parse(rest).ok()))

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use mailstore::members::MemberEntry;
+use mailstore::name::MailboxName;
 use mailstore::ports::NodeTenants;
+use mailstore::rights::{Grant, Rights};
 use mailstore::support::{Inventory, InventoryItem, InventoryKind};
 use mailstore::{AccountId, StoreError};
 use serde_json::Value;
@@ -43,15 +45,36 @@ impl Node {
         Ok(inventory)
     }
 
-    /// Lists the members. The stored inventory lacks them, because it is what securing disables.
+    /// Gives the grantees their present addresses. `grants` are all entries of the account, in the inventory's order.
+    pub(super) async fn show_grantees(
+        &self,
+        account: AccountId,
+        inventory: &mut Inventory,
+        grants: Vec<(MailboxName, Grant)>,
+    ) -> Result<(), StoreError> {
+        let mut grants: Vec<_> = grants.into_iter().map(|(_, grant)| grant).collect();
+        grants.retain(|grant| grant.rights != Rights::NONE);
+        self.store.show_grantees(account, account, &mut grants).await?;
+        let items = inventory.items.iter_mut().filter(|item| item.kind() == InventoryKind::Grant);
+        for (item, grant) in items.zip(grants) {
+            if let Some(address) = grant.to.address() {
+                item.targets = vec![address.to_string()];
+            }
+        }
+        Ok(())
+    }
+
+    /// Lists the members and the memberships. The stored inventory lacks them, because it is what securing disables.
     pub(super) async fn member_items(&self, account: AccountId) -> Result<Vec<InventoryItem>, StoreError> {
         let members = NodeTenants::member_entries(self, account).await?.into_iter();
-        let item = |member: MemberEntry| InventoryItem {
-            targets: vec![member.address.to_string()],
-            detail: member.state.as_str().to_owned(),
-            ..InventoryKind::Member.into()
+        let memberships = self.store.memberships(account).await?.into_iter();
+        let item = |kind: InventoryKind, entry: MemberEntry| InventoryItem {
+            targets: vec![entry.address.to_string()],
+            detail: entry.state.as_str().to_owned(),
+            ..kind.into()
         };
-        Ok(members.map(item).collect())
+        let members = members.map(|entry| item(InventoryKind::Member, entry));
+        Ok(members.chain(memberships.map(|entry| item(InventoryKind::Membership, entry))).collect())
     }
 }
 

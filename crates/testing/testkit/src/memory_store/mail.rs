@@ -190,6 +190,10 @@ impl Mail for MemoryStore {
         )
     }
 
+    async fn acl(&self, caller: &Caller, mailbox: &MailboxName) -> Result<AccountAccess, StoreError> {
+        self.access(caller, Some(mailbox)).await
+    }
+
     async fn access(
         &self,
         caller: &Caller,

@@ -152,7 +152,7 @@ pub(super) fn tree() -> MailboxTree {
     MailboxTree {
         entries: vec![full, used_up, only_subscribed],
         sharers: Vec::new(),
-        memberships: Vec::new(),
+        ..MailboxTree::default()
     }
 }
 

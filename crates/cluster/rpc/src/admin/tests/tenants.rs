@@ -63,6 +63,7 @@ fn entry() -> AclEntry {
         to: Some(address("*@example.org")),
         rights: Rights::ALL,
         denied: Rights::READ,
+        account: Some(AccountId([7; 16])),
         is_blocked: true,
     }
 }
@@ -149,6 +150,15 @@ impl TenantAdministration for Recorder {
         Ok(vec![member()])
     }
 
+    async fn account_convert(
+        &self,
+        account: &AccountSelector,
+        members: Vec<Address>,
+    ) -> Result<mailstore::support::Inventory, StoreError> {
+        self.record(format!("convert {account:?} {members:?}")).await;
+        Ok(Default::default())
+    }
+
     async fn member_change(
         &self,
         account: &AccountSelector,
@@ -180,6 +190,8 @@ async fn member_calls_round_trip() {
     assert_eq!(client.member_list(&demo()).await, Ok(vec![member()]));
     assert_eq!(client.member_change(&demo(), members.clone(), Vec::new()).await, Ok(()));
     served.assert_called(&format!("members {DEMO} {members:?} []")).await;
+    assert_eq!(client.account_convert(&demo(), members.clone()).await, Ok(Default::default()));
+    served.assert_called(&format!("convert {DEMO} {members:?}")).await;
     served.finish().await;
 }
 

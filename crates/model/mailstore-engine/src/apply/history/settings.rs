@@ -10,6 +10,7 @@ use mailstore::forwarding::ForwardingCommand;
 use mailstore::login::{LoginChange, ProtocolSwitch};
 use mailstore::members::{Members, MembersCommand};
 use mailstore::name::MailboxName;
+use mailstore::policy::EntryPolicy;
 use mailstore::script::{ScriptCommand, ScriptName};
 use mailstore::support::{
     HistoryItem as Item, HistoryKind as Kind, IDENTITIES_ENTRY, Inventory, SupportCommand, clipped,
@@ -38,9 +39,10 @@ pub(super) fn describe_disabled(disabled: &Inventory) -> impl Iterator<Item = It
     disabled.descriptions().map(|thing| item(Kind::Secured, &format!("disabled {thing}")))
 }
 
-/// Returns an item for each member who has come or gone.
+/// Returns an item for each member who has come, gone or sent mail.
 pub(super) fn describe_members(
     work: &Workspace<'_>,
+    policy: &EntryPolicy,
     command: &MembersCommand,
 ) -> Result<Vec<Item>, TableError> {
     let before = read::members(work.stored())?;
@@ -55,6 +57,10 @@ pub(super) fn describe_members(
         MembersCommand::Convert(conversion) => {
             details.push("converted from a team address".to_owned());
             conversion.members.clone()
+        }
+        MembersCommand::Subscribe { .. } => return Ok(Vec::new()),
+        MembersCommand::RecordSending => {
+            return Ok(policy.attribution.as_ref().map(|by| by.decisions.clone()).unwrap_or_default());
         }
     };
     let new = added.iter().filter(|(id, _)| !before.contains_key(id));

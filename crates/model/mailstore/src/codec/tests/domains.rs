@@ -126,6 +126,10 @@ fn members_command() -> impl Strategy<Value = MembersCommand> {
     let conversion = (targets(), members(), targets(), any::<Option<u64>>());
     prop_oneof![
         (members(), members()).prop_map(|(added, removed)| MembersCommand::Change { added, removed }),
+        (account_id(), 1..9_u32, any::<bool>()).prop_map(|(account, mailbox, subscribed)| {
+            MembersCommand::Subscribe { account, mailbox: crate::ids::MailboxId(mailbox), subscribed }
+        }),
+        proptest::strategy::Just(MembersCommand::RecordSending),
         (account_id(), address()).prop_map(|(account, address)| MembersCommand::Restore(account, address)),
         conversion.prop_map(|(targets, members, forward, storage_bytes)| {
             MembersCommand::Convert(Box::new(Conversion {

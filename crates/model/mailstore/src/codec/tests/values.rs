@@ -329,7 +329,12 @@ pub fn tree() -> impl Strategy<Value = MailboxTree> {
     let entry = (name(), option::of(mailbox()), any::<bool>());
     let entry = entry.prop_map(|(name, mailbox, subscribed)| TreeEntry { name, mailbox, subscribed });
     let parts = (vec(entry, 0..4), vec(account_id(), 0..3), vec(account_id(), 0..3));
-    parts.prop_map(|(entries, sharers, memberships)| MailboxTree { entries, sharers, memberships })
+    parts.prop_map(|(entries, sharers, memberships)| MailboxTree {
+        unsubscribed: memberships.iter().map(|account| (*account, crate::ids::MailboxId(7))).collect(),
+        entries,
+        sharers,
+        memberships,
+    })
 }
 
 fn states() -> impl Strategy<Value = Vec<MessageState>> {

@@ -135,7 +135,7 @@ mod tests {
     fn tree(names: &[&str]) -> MailboxTree {
         let mut entries: Vec<TreeEntry> = names.iter().map(|name| entry(name)).collect();
         entries.sort_by(|a, b| a.name.cmp(&b.name));
-        MailboxTree { entries, sharers: Vec::new(), memberships: Vec::new() }
+        MailboxTree { entries, ..MailboxTree::default() }
     }
 
     fn entry(text: &str) -> TreeEntry {

@@ -296,7 +296,7 @@ mod tests {
             name,
             mailbox,
         });
-        Arc::new(MailboxTree { entries: entries.collect(), sharers: Vec::new(), memberships: Vec::new() })
+        Arc::new(MailboxTree { entries: entries.collect(), ..MailboxTree::default() })
     }
 
     fn view(mailboxes: &[(u32, &str)], subscribed: &[&str]) -> AccountView {
@@ -448,7 +448,7 @@ mod tests {
                 annotations.put(mailbox.map(MailboxId), entry, Fingerprint::of(value.as_bytes()));
             }
             let entries = view(&[(2, "a"), (3, "b")], &[]).entries().to_vec();
-            let tree = MailboxTree { entries, sharers: Vec::new(), memberships: Vec::new() };
+            let tree = MailboxTree { entries, ..MailboxTree::default() };
             AccountView::new(Names::own(OWNER, Arc::new(tree)), annotations)
         };
         let before = annotated(&[

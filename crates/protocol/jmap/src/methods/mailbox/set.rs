@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 
 use logins::ChangeContext;
 use mailstore::annotation::Annotate;
-use mailstore::command::{Command, MailboxCommand};
+use mailstore::command::{AccountCommand, Command, MailboxCommand};
 use mailstore::emails::{CountedMailbox, SORT_ORDER_ENTRY, Snapshot};
 use mailstore::mailbox::SpecialUse;
+use mailstore::members::MembersCommand;
 use mailstore::name::{MailboxName, SEPARATOR, normal_form};
 use mailstore::policy::{Condition, Guard};
 use mailstore::rights::Rights;
@@ -21,6 +22,7 @@ use crate::ids;
 use crate::methods::standard::{
     Object, Set, SetResponse, differences, patched, property, take, without_conflict,
 };
+use crate::sharing::Visit;
 
 const SETTABLE: [&str; 5] = ["name", "parentId", "role", "sortOrder", "isSubscribed"];
 /// The properties that take a command of their own, once the mailbox has its name.
@@ -155,8 +157,14 @@ impl Editor<'_, '_> {
         let Some(visit) = &tree.1 else {
             return self.submit(MailboxCommand::Subscribe { name, subscribed }, guard, None).await.map(drop);
         };
-        let command =
-            &Command::Mailbox(MailboxCommand::Subscribe { name: visit.subscription(&name)?, subscribed });
+        let command = &if visit.is_of_member() {
+            let mailbox =
+                tree.0.values().find(|mailbox| mailbox.name == name).ok_or_else(SetError::not_found)?.id;
+            let subscribe = MembersCommand::Subscribe { account: self.call.user.owner, mailbox, subscribed };
+            Command::Account(AccountCommand::Members(subscribe))
+        } else {
+            Command::Mailbox(MailboxCommand::Subscribe { name: visit.subscription(&name)?, subscribed })
+        };
         let home = self.call.user.at_home();
         let request = self.call.next_request();
         let mail = &home.service.parts.mail;
@@ -284,7 +292,7 @@ impl Editor<'_, '_> {
     }
 
     /// Checks a patch, and gives the mailbox its name. The entry moves the owner's subscriptions. Those of another user are
-    /// stored by name in that user's account, so they follow one by one.
+    /// stored by name in that user's account, so they follow one by one, unless the user is a member.
     async fn rename(&mut self, id: &str, patch: &Object) -> Result<(MailboxId, Wanted, Value), Failure> {
         let (tree, modseq) = self.read().await?;
         let current = tree.find(id).ok_or_else(SetError::not_found)?;
@@ -295,7 +303,7 @@ impl Editor<'_, '_> {
             let to = wanted.name.clone();
             let guard = self.guard(modseq, wanted.parent.clone().into_iter().chain([named(current)]));
             self.submit(MailboxCommand::Rename { from, to }, guard, Some(current.id)).await?;
-            if tree.1.is_none() {
+            if tree.1.as_ref().is_none_or(Visit::is_of_member) {
                 return Ok((current.id, wanted, requested));
             }
             let moved = tree
@@ -382,7 +390,7 @@ impl Editor<'_, '_> {
         }
         let guard = self.guard(modseq, conditions);
         self.submit(MailboxCommand::Delete { name: name.clone() }, guard, Some(mailbox.id)).await?;
-        if mailbox.is_subscribed {
+        if mailbox.is_subscribed && !tree.1.as_ref().is_some_and(Visit::is_of_member) {
             self.subscribe(&tree, name, false, Guard::default()).await?;
         }
         Ok(())

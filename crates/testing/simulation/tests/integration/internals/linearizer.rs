@@ -15,7 +15,7 @@ fn tree(subscribed: bool) -> Observed {
     Observed::Tree(MailboxTree {
         entries: if subscribed { vec![entry] } else { Vec::new() },
         sharers: Vec::new(),
-        memberships: Vec::new(),
+        ..MailboxTree::default()
     })
 }
 
