@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use admin_cli::{AdminCommand, CompletionsArguments, ConsentArguments, ScriptCommand};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use mailstore::name::MailboxName;
-pub use moving::{AccessArguments, AccountsArguments, ExportArguments, ImportArguments};
+pub use moving::{AccessArguments, AccountsArguments, Destination, ExportArguments, ImportArguments};
 pub use overview::program;
 use settings::{Override, Role};
 

@@ -59,15 +59,15 @@ pub struct ImportArguments {
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("selection").required(true).args(["account", "accounts", "all"])))]
 pub struct ExportArguments {
-    /// Destination: maildir:DIR, mbox:DIR, imaps://HOST or imap://HOST (STARTTLS). In paths, %u is the destination user
-    /// name, %n its local part and %d its domain
-    #[arg(long, value_name = "LOCATION")]
-    pub to: MailLocation,
+    /// Destination: zip:FILE, zip:- (standard output), maildir:DIR, mbox:DIR, imaps://HOST or imap://HOST (STARTTLS). In DIR,
+    /// %u is the destination user name, %n its local part and %d its domain
+    #[arg(long, value_name = "LOCATION", value_parser = destination)]
+    pub to: Destination,
     /// Also remove the exported messages of mailboxes that were renamed, emptied or deleted since
     #[arg(long, conflicts_with = "only_new")]
     pub follow_source: bool,
     /// Write all that the cluster has of one account, with deleted and queued mail, settings, history and checksums. Needs
-    /// maildir: and an empty directory. ACCOUNT may be an ID
+    /// zip:, or maildir: and an empty directory. ACCOUNT may be an ID
     #[arg(long, conflicts_with_all = ["all", "accounts", "exclude", "skip", "only_new", "follow_source", "into", "dry_run"])]
     pub complete: bool,
     /// Export all accounts
@@ -82,6 +82,17 @@ pub struct ExportArguments {
     pub only_new: bool,
     #[command(flatten)]
     pub connection: ConnectionArguments,
+}
+
+/// Where an export goes.
+#[derive(Clone, Debug)]
+pub enum Destination {
+    /// A place that a later export can bring up to date.
+    Site(MailLocation),
+    /// A new ZIP file.
+    ZipFile(PathBuf),
+    /// A ZIP file on standard output.
+    ZipStream,
 }
 
 /// Selects the accounts, and the parts of them, to migrate.
@@ -155,6 +166,19 @@ fn part() -> impl TypedValueParser<Value = Part> {
         let known = PARTS.iter().find(|(name, _)| *name == text);
         known.map(|(_, part)| *part).ok_or("not a part")
     })
+}
+
+fn destination(text: &str) -> Result<Destination, &'static str> {
+    match text.strip_prefix("zip:") {
+        Some("") => Err("expected zip:FILE, or zip:- for standard output"),
+        Some("-") => Ok(Destination::ZipStream),
+        Some(path) => Ok(Destination::ZipFile(path.into())),
+        None if text.contains("://") => text.parse().map(Destination::Site),
+        None => text
+            .parse()
+            .map(Destination::Site)
+            .map_err(|_| "expected zip:FILE, maildir:DIR, mbox:DIR, imaps://HOST or imap://HOST"),
+    }
 }
 
 fn address(text: &str) -> Result<Address, &'static str> {

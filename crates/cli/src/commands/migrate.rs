@@ -33,7 +33,7 @@ use tokio::sync::{OnceCell, Semaphore};
 use topology::FeatureLevel;
 
 use crate::arguments::{
-    AccessArguments, AccountsArguments, ExportArguments, ImportArguments, SettingsArguments,
+    AccessArguments, AccountsArguments, Destination, ExportArguments, ImportArguments, SettingsArguments,
 };
 use crate::commands;
 use accounts::{AccountList, password};
@@ -145,16 +145,19 @@ pub fn import(settings: &SettingsArguments, arguments: &ImportArguments) -> Resu
 
 /// Exports accounts.
 pub fn export(settings: &SettingsArguments, arguments: &ExportArguments) -> Result<ExitCode, Failure> {
-    if arguments.complete {
-        return complete::export(settings, arguments);
-    }
-    if arguments.all && matches!(arguments.to, MailLocation::Imap(_)) && arguments.access.master.is_none() {
+    let to = match &arguments.to {
+        Destination::Site(location) if !arguments.complete => location,
+        Destination::Site(_) | Destination::ZipFile(_) | Destination::ZipStream => {
+            return complete::export(settings, arguments);
+        }
+    };
+    if arguments.all && matches!(to, MailLocation::Imap(_)) && arguments.access.master.is_none() {
         return Err(Failure::new(Exit::Usage, "--all needs --master to log in to an IMAP server"));
     }
-    let logs_in = matches!(arguments.to, MailLocation::Imap(_));
+    let logs_in = matches!(to, MailLocation::Imap(_));
     let named = (!arguments.all).then(|| AccountList::named(&arguments.accounts, &arguments.access, logs_in));
     let named = named.transpose()?;
-    let site = site(&arguments.to, &arguments.access, SiteUidls::Discarded, None)?;
+    let site = site(to, &arguments.access, SiteUidls::Discarded, None)?;
     let options = MoveOptions {
         only_new: arguments.only_new,
         follow_source: arguments.follow_source,
@@ -166,13 +169,13 @@ pub fn export(settings: &SettingsArguments, arguments: &ExportArguments) -> Resu
             Some(list) => list.verified(&arguments.accounts, &*mail).await,
             None => AccountList::all(&*mail).await?,
         };
-        let distinct = arguments.to.check_distinct(&list.accounts);
+        let distinct = to.check_distinct(&list.accounts);
         distinct.or_exit(Exit::Usage, "--to")?;
-        let planned = room::planned(&*mail, &list.accounts, &arguments.to, &options, &reserves).await;
+        let planned = room::planned(&*mail, &list.accounts, to, &options, &reserves).await;
         reserves.check(&planned).or_exit(Exit::CannotCreate, "refusing to export")?;
         let job = Job {
             direction: Direction::Export(reserves),
-            state: state(&arguments.accounts, "facteur-export", &arguments.to),
+            state: state(&arguments.accounts, "facteur-export", to),
             site,
             mail,
             cluster,

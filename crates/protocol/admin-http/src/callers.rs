@@ -184,6 +184,14 @@ impl Shared {
         login
     }
 
+    /// Returns how to word the notices that a user's request causes.
+    pub(crate) fn notice_style(&self, headers: &HeaderMap) -> NoticeStyle {
+        NoticeStyle {
+            language: notice_language(headers).to_owned(),
+            provider: self.options.console.as_ref().map(|console| console.name.clone()).unwrap_or_default(),
+        }
+    }
+
     /// Returns the ports for the user of a login.
     pub(crate) fn owner(&self, login: &Login, origin: &Origin) -> Owner {
         let guard = self.parts.ports.guard_for_login(login, origin.client.address);
@@ -265,12 +273,7 @@ impl FromRequestParts<Arc<Shared>> for Owner {
             Some(claims) => shared.owner_of(claims, origin, &parts.method).await?,
             None => shared.owner(&shared.user_login(&parts.headers, origin).await?.0, origin),
         };
-        let console = shared.options.console.as_ref();
-        let style = NoticeStyle {
-            language: notice_language(&parts.headers).to_owned(),
-            provider: console.map(|console| console.name.clone()).unwrap_or_default(),
-        };
-        Ok(Self(guard.with_notice_style(style), account))
+        Ok(Self(guard.with_notice_style(shared.notice_style(&parts.headers)), account))
     }
 }
 

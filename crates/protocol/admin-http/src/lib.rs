@@ -9,6 +9,7 @@
 mod account_lists;
 mod accounts;
 mod addresses;
+mod archive;
 mod callers;
 mod console;
 mod credentials;

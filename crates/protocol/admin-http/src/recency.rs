@@ -63,12 +63,15 @@ const NEEDS: &[(&str, &str, Need)] = &[
     ("PUT", "/v1/me/forward", Need::Handler),
     ("PATCH", "/v1/me/forward", Need::Handler),
     ("POST", "/v1/tokens", Need::Handler),
+    // Its handler asks for a recent login, because it hands out all mail.
+    ("POST", "/v1/me/archive/token", Need::Handler),
     // Its handler asks for presence, if the removal may evict deleted mail.
     ("POST", "/v1/accounts/{account}/mail/remove", Need::Handler),
     ("POST", "/v1/domains/{domain}/mail/remove", Need::Handler),
     ("POST", "/v1/me/mail/remove", Need::Handler),
     ("POST", "/v1/site/mail/remove", Need::Handler),
     // Takes no ticket, or sets a password only with the current one.
+    ("POST", "/v1/me/archive", Need::Nothing),
     ("POST", "/v1/me/password", Need::Nothing),
     ("POST", "/v1/me/secure", Need::Nothing),
     ("POST", "/v1/me/ticket", Need::Nothing),

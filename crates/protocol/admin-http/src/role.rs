@@ -12,6 +12,7 @@ use mailstore::ports::Authentication;
 use opentelemetry::metrics::{Counter, Meter};
 use topology::Topology;
 
+use crate::archive::DownloadSlots;
 use crate::console::ConsoleOptions;
 use crate::locks::Locks;
 use crate::overview::OverviewSource;
@@ -38,6 +39,8 @@ pub struct ApiOptions {
     pub requests_per_second_max: u32,
     /// Whether users may manage their own credentials.
     pub self_service: bool,
+    /// The memory for those users' downloads of their mail, in bytes.
+    pub download_bytes_max: u64,
     /// How those users log in.
     pub logins: LoginOptions,
     /// Set if the web console is served.
@@ -56,6 +59,8 @@ pub struct ApiParts {
     pub single_sign_on: Option<Arc<oauth::Issuers>>,
     /// Signs the console's tickets.
     pub tickets: Box<dyn TicketSigner>,
+    /// Makes downloads yield to other users.
+    pub download_pace: ::throttle::DiskPace,
     /// Describes the cluster.
     pub overview: Box<dyn OverviewSource>,
     /// Changes the tokens.
@@ -71,6 +76,7 @@ pub(crate) struct Shared {
     pub(crate) connections: Arc<Connections>,
     pub(crate) throttle: Throttle,
     pub(crate) locks: Locks,
+    pub(crate) downloads: DownloadSlots,
     pub(crate) self_service_logins: Logins,
     pub(crate) password_logins: Logins,
     pub(crate) requests: Counter<u64>,
@@ -99,6 +105,7 @@ pub fn server(options: ApiOptions, parts: ApiParts, meter: &Meter) -> HttpServer
         connections: Arc::new(Connections::new(options.connections.clone(), usize::MAX)),
         throttle: Throttle::new(options.requests_per_second_max),
         locks: Locks::new(),
+        downloads: DownloadSlots::new(options.download_bytes_max),
         self_service_logins: logins(Protocols::SELF_SERVICE),
         password_logins: logins(Protocols::PASSWORD_CHANGE),
         requests: meter.u64_counter("facteur_api_requests").build(),

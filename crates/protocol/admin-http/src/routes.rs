@@ -23,9 +23,9 @@ use crate::problem::{Outage, PROBLEM_JSON, Problem, UnknownOutcome};
 use crate::role::Shared;
 use crate::throttle::Sender;
 use crate::{
-    account_lists, accounts, addresses, console, credentials, domains, forwarding, members, overview,
-    protocols, recency, removals, self_service, sessions, support, teams, tickets, tokens, undelete,
-    unused_input, whoami,
+    account_lists, accounts, addresses, archive, console, credentials, domains, forwarding, members,
+    overview, protocols, recency, removals, self_service, sessions, support, teams, tickets, tokens,
+    undelete, unused_input, whoami,
 };
 
 /// The routes of one module.
@@ -77,6 +77,7 @@ pub(crate) fn all() -> Routes {
         .merge(tickets::routes())
         .merge(overview::routes())
         .merge(self_service::routes())
+        .merge(archive::routes())
 }
 
 pub(crate) fn router(shared: &Arc<Shared>) -> Router {

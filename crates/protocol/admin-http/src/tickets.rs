@@ -50,8 +50,21 @@ pub(crate) fn has_ticket(headers: &HeaderMap) -> bool {
     credentials(headers, SCHEME).is_some()
 }
 
-fn ended() -> Problem {
+pub(crate) fn ended() -> Problem {
     Problem::unauthenticated(BEARER, "login_ended", "the login has ended")
+}
+
+impl From<TicketRefusal> for Problem {
+    fn from(refusal: TicketRefusal) -> Self {
+        match refusal {
+            TicketRefusal::Ended => ended(),
+            TicketRefusal::Unconfirmed => Self::new(
+                StatusCode::FORBIDDEN,
+                "login_too_old",
+                "the identity source does not confirm this login; send the password, or get a new ticket",
+            ),
+        }
+    }
 }
 
 impl Shared {
@@ -63,8 +76,13 @@ impl Shared {
         if self.options.console.is_none() {
             return Err(ended());
         }
+        self.verify(text).map(Some)
+    }
+
+    /// Returns the claims of a text that [`mint`](Self::mint) has returned, unless they have expired.
+    pub(crate) fn verify(&self, text: &str) -> Result<ConsoleClaims, Problem> {
         let ticket = BASE64_URL_SAFE_NO_PAD.decode(text).map_err(|_| ended())?;
-        self.parts.tickets.verify(&ticket, self.parts.environment.now()).ok_or_else(ended).map(Some)
+        self.parts.tickets.verify(&ticket, self.parts.environment.now()).ok_or_else(ended)
     }
 
     /// Returns the token with which a member of staff has logged in, unless it has ended.
@@ -97,15 +115,7 @@ impl Shared {
             client: origin.client.address,
             is_change: !method.is_safe(),
         });
-        match guard.await? {
-            Ok(guard) => Ok(Owner(guard, AccountSelector::Id(account))),
-            Err(TicketRefusal::Ended) => Err(ended()),
-            Err(TicketRefusal::Unconfirmed) => Err(Problem::new(
-                StatusCode::FORBIDDEN,
-                "login_too_old",
-                "the identity source does not confirm this login; send the password, or get a new ticket",
-            )),
-        }
+        Ok(Owner(guard.await??, AccountSelector::Id(account)))
     }
 
     /// A ticket that could get another would never expire.
@@ -135,6 +145,28 @@ impl Shared {
             login_name: None,
             active: None,
         }
+    }
+
+    /// Logs a user in with the request's password or ID token, and returns the claims of their ticket.
+    pub(crate) async fn user_claims(
+        &self,
+        headers: &HeaderMap,
+        origin: &Origin,
+    ) -> Result<ConsoleClaims, Problem> {
+        let (login, signed_on) = self.user_login(headers, origin).await?;
+        let holder =
+            TicketHolder::User { account: login.account, credentials_version: login.credentials_version };
+        // A source may have several names for one address, and lock or remove only one of them.
+        let login_name = basic_user(headers).filter(|name| *name != login.address);
+        let source =
+            self.parts.ports.source_login(login.account, origin.client.address, login_name.clone()).await?;
+        let mut claims = self.claims(holder, USER_LIFETIME, signed_on.as_ref());
+        if signed_on.is_none() && source.hides_password_changes() {
+            claims.authenticated = None;
+        }
+        claims.hash_digest = source.hash_digest.and_then(|digest| digest[..].try_into().ok());
+        claims.login_name = login_name;
+        Ok(claims)
     }
 
     /// Returns the text of a ticket.
@@ -181,18 +213,5 @@ async fn create_own_ticket(
     headers: HeaderMap,
 ) -> Result<Json<Ticket>, Problem> {
     shared.check_may_issue(&headers)?;
-    let (login, signed_on) = shared.user_login(&headers, &origin).await?;
-    let holder =
-        TicketHolder::User { account: login.account, credentials_version: login.credentials_version };
-    // A source may have several names for one address, and lock or remove only one of them.
-    let login_name = basic_user(&headers).filter(|name| *name != login.address);
-    let source =
-        shared.parts.ports.source_login(login.account, origin.client.address, login_name.clone()).await?;
-    let mut claims = shared.claims(holder, USER_LIFETIME, signed_on.as_ref());
-    if signed_on.is_none() && source.hides_password_changes() {
-        claims.authenticated = None;
-    }
-    claims.hash_digest = source.hash_digest.and_then(|digest| digest[..].try_into().ok());
-    claims.login_name = login_name;
-    Ok(shared.issue(&claims))
+    Ok(shared.issue(&shared.user_claims(&headers, &origin).await?))
 }

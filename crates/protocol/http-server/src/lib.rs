@@ -26,7 +26,8 @@ use listener::{
 };
 use opentelemetry::metrics::Meter;
 use parking_lot::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::sync::{OwnedRwLockReadGuard, RwLock};
+use tokio::time::{Instant, sleep, timeout};
 
 use unread::Unread;
 
@@ -50,7 +51,7 @@ pub struct HttpOptions {
     pub keeps_alive: bool,
     /// Age from which a connection is closed after its current request, as it is at shutdown.
     pub connection_age_max: Duration,
-    /// How long that request may then take.
+    /// How long that request may then take, unless it [keeps the connection open](Origin::keep_open).
     pub last_request_max: Duration,
     /// Returns the whole response to a connection that exceeds a limit.
     pub refusal: fn(Limit) -> Vec<u8>,
@@ -66,12 +67,29 @@ pub struct Origin {
     /// How the connection is secured.
     pub protection: Arc<Protection>,
     before_login: Arc<Mutex<Option<AdmissionPermit>>>,
+    /// Held for reading while a response may outlast the connection's age limit.
+    long_response: Arc<RwLock<()>>,
 }
 
 impl Origin {
     /// Stops counting the connection against the limits on those that have not logged in.
     pub fn mark_authenticated(&self) {
         self.before_login.lock().take();
+    }
+
+    /// Exempts the connection from its age limit until the result is dropped. The caller must notice a stalled client and a shutdown.
+    pub async fn keep_open(&self) -> OwnedRwLockReadGuard<()> {
+        Arc::clone(&self.long_response).read_owned().await
+    }
+
+    /// Waits until the connection's last request has had its time.
+    async fn last_request_over(&self, time_max: Duration) {
+        sleep(time_max).await;
+        if self.long_response.try_write().is_err() {
+            drop(self.long_response.write().await);
+            // The end of the response is still on its way.
+            sleep(time_max).await;
+        }
     }
 }
 
@@ -132,6 +150,7 @@ impl HttpServer {
                 protection: Arc::new(guest.protection),
                 // A reverse proxy's connections are those of all its clients.
                 before_login: Arc::new(Mutex::new((!is_proxied).then_some(guest.before_login))),
+                long_response: Arc::default(),
             },
             all: Arc::clone(&self.connections),
             unread: Unread::default(),
@@ -155,14 +174,17 @@ impl HttpServer {
                 .serve_connection(TokioIo::new(&mut stream), service),
         );
         let ended = tokio::select! {
-            ended = &mut served => Ok(ended),
+            ended = &mut served => Some(ended),
             _ = timeout(age_max, self.connections.drain.begun()) => {
                 served.as_mut().graceful_shutdown();
-                timeout(options.last_request_max, &mut served).await
+                tokio::select! {
+                    ended = &mut served => Some(ended),
+                    () = connection.origin.last_request_over(options.last_request_max) => None,
+                }
             }
         };
         drop(served);
-        let error = ended.ok().and_then(Result::err);
+        let error = ended.and_then(Result::err);
         if let Some(error) = &error {
             tracing::debug!(protocol = options.protocol, %error, "failed to serve an HTTP connection");
         }

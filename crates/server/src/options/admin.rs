@@ -11,6 +11,8 @@ use host::exit::{Exit, Failure, OrExit};
 use mailstore::address::Address;
 use settings::{Role, Settings};
 
+/// Users' downloads get this part of the memory budget, from the half that no cache takes.
+const DOWNLOAD_MEMORY_DIVISOR: u64 = 8;
 /// The schemes of a help link. Any other could run a script.
 const HELP_SCHEMES: [&str; 4] = ["https://", "http://", "mailto:", "tel:"];
 
@@ -21,6 +23,7 @@ pub fn api(settings: &Settings, name: &str, host: &str) -> Result<ApiOptions, Fa
         handshake_max: settings.tls.handshake_timeout,
         requests_per_second_max: settings.limits.api_requests_per_second_max,
         self_service: settings.auth.self_service,
+        download_bytes_max: super::memory::MemoryBudget::of(settings).bytes.bytes() / DOWNLOAD_MEMORY_DIVISOR,
         logins: super::logins::logins(settings, name),
         console: settings.console.enabled.then(|| console(settings, host)).transpose()?,
     })

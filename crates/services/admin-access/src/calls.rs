@@ -273,6 +273,11 @@ fn renaming<'a>(account: &'a AccountSelector, address: &'a Address, keeps_links:
     }
 }
 
+/// Only the ticket of an owner leads to this call.
+pub(crate) fn downloading(account: &AccountSelector) -> Call<'_> {
+    logged(Site, Account(account)).or_owner()
+}
+
 fn one_or_all(account: Option<&AccountSelector>) -> Target<'_> {
     account.map_or(Target::Site, Account)
 }

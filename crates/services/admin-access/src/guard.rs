@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use audit::{Actor, Entry, Outcome, Via};
 use futures::StreamExt;
-use mailstore::StoreError;
 use mailstore::account_lists::DomainList;
 use mailstore::address::Address;
 use mailstore::border::Agent;
@@ -14,12 +13,14 @@ use mailstore::domain::Domain;
 use mailstore::links::HeldAddress;
 use mailstore::ports::backup::Backups;
 use mailstore::ports::{
-    AccountLists, AccountSelector, Administration, BoxStream, Export, Import, PasswordResets,
-    ScriptDiagnostic, SourceLogins,
+    AccountLists, AccountSelector, Administration, BoxStream, DownloadRecords, Export, Import,
+    PasswordResets, ScriptDiagnostic, SourceLogins,
 };
 use mailstore::support::{self, Attribution, Inventory, Party, clipped};
 use mailstore::undelete::DeletedMail;
+use mailstore::{AccountId, StoreError};
 
+use crate::calls::downloading;
 use crate::issued_tokens::TokenError;
 use crate::policy::{Authority, Call, Policy, Target};
 
@@ -30,7 +31,8 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Ports {
     pub(crate) administration: Box<dyn Fn(Agent, Attribution) -> Arc<dyn Administration> + Send + Sync>,
     import: Arc<dyn Import>,
-    export: Arc<dyn Export>,
+    pub(crate) export: Arc<dyn Export>,
+    downloads: Arc<dyn DownloadRecords>,
     lists: Arc<dyn AccountLists>,
     backups: Arc<dyn Backups>,
     resets: Arc<dyn PasswordResets>,
@@ -42,7 +44,14 @@ impl Ports {
     /// Wraps the ports, which `store` returns for each agent. `privileged` are the addresses of accounts that reach the mail of
     /// others, such as master users.
     pub fn new<
-        S: Administration + AccountLists + Import + Export + PasswordResets + SourceLogins + 'static,
+        S: Administration
+            + AccountLists
+            + DownloadRecords
+            + Import
+            + Export
+            + PasswordResets
+            + SourceLogins
+            + 'static,
     >(
         store: impl Fn(Agent, Attribution) -> S + Send + Sync + 'static,
         backups: Arc<dyn Backups>,
@@ -56,6 +65,7 @@ impl Ports {
             lists: Arc::clone(&site) as _,
             resets: Arc::clone(&site) as _,
             sources: Arc::clone(&site) as _,
+            downloads: Arc::clone(&site) as _,
             export: site,
             backups,
         }
@@ -126,6 +136,12 @@ impl Guard {
         self.by.notice_style = Some(style);
         self.administration = (self.ports.administration)(self.authority.agent(), self.by.clone());
         self
+    }
+
+    pub(crate) async fn record_download(&self, account: AccountId) -> Result<(), StoreError> {
+        let selector = AccountSelector::Id(account);
+        let permit = self.admit("mail_download", downloading(&selector)).await?;
+        permit.finish(self.ports.downloads.record_download(account, self.by.clone()).await)
     }
 
     pub(crate) fn is_site_admin(&self) -> bool {

@@ -9,6 +9,7 @@
 mod calls;
 mod cluster_changes;
 mod details;
+mod download;
 mod guard;
 mod hosting;
 mod issued_tokens;
@@ -20,6 +21,7 @@ mod tests;
 pub mod tokens;
 
 pub use cluster_changes::audit_cluster_change;
+pub use download::{Download, DownloadPermit, DownloadRefusal};
 pub use guard::{Guard, Ports};
 pub use hosting::UnhostedDomains;
 pub use issued_tokens::{TokenError, TokenStore, visible_tokens};

@@ -7,6 +7,7 @@ use audit::{Actor, Via};
 use mailstore::address::Address;
 use mailstore::border::Agent;
 use mailstore::ports::{AccountSelector, Login};
+use mailstore::query::AccountInfo;
 use mailstore::standing::{HeldLogin, SourceLogin, Standing};
 use mailstore::support::Attribution;
 use mailstore::{AccountId, Rejection, SourceOutage, StoreError};
@@ -73,6 +74,17 @@ impl Ports {
         self: &Arc<Self>,
         ticket: TicketUse,
     ) -> Result<Result<Guard, TicketRefusal>, StoreError> {
+        let TicketUse { account, credentials_version, client, .. } = ticket;
+        let checked = self.check_ticket(ticket).await?;
+        Ok(checked
+            .map(|info| self.guard_for_owner(account, &info.account.address, credentials_version, client)))
+    }
+
+    /// Returns the ticket's account, or why the ticket is refused.
+    pub(crate) async fn check_ticket(
+        &self,
+        ticket: TicketUse,
+    ) -> Result<Result<AccountInfo, TicketRefusal>, StoreError> {
         let TicketUse { account, credentials_version, hash_digest, login_name, client, is_change } = ticket;
         let site = (self.administration)(Agent::Site, Attribution::default());
         let info = match site.account_show(&AccountSelector::Id(account)).await {
@@ -104,10 +116,10 @@ impl Ports {
                 return Ok(Err(TicketRefusal::Unconfirmed));
             }
         }
-        Ok(Ok(self.guard_for_owner(account, &info.account.address, credentials_version, client)))
+        Ok(Ok(info))
     }
 
-    fn guard_for_owner(
+    pub(crate) fn guard_for_owner(
         self: &Arc<Self>,
         account: AccountId,
         address: &Address,

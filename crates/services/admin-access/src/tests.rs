@@ -133,6 +133,17 @@ impl PasswordResets for Storage {
 }
 
 #[async_trait]
+impl mailstore::ports::DownloadRecords for Storage {
+    async fn record_download(
+        &self,
+        _: AccountId,
+        _: mailstore::support::Attribution,
+    ) -> Result<(), StoreError> {
+        Err(REACHED)
+    }
+}
+
+#[async_trait]
 impl SourceLogins for Storage {
     async fn source_login(
         &self,

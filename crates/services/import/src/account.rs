@@ -23,7 +23,7 @@ use mailstore::ports::{
 };
 use mailstore::{MailboxId, StoreError, Uid, UidSet};
 
-pub use complete::{CompleteExport, CompleteReport};
+pub use complete::{Archive, ArchiveScope, CompleteExport, CompleteReport, gaps};
 pub use source::AccountSource;
 pub use target::AccountTarget;
 

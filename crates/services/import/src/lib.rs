@@ -41,7 +41,10 @@ mod uids;
 mod user_map;
 mod wire;
 
-pub use account::{Account, AccountSource, AccountTarget, CompleteExport, CompleteReport, Storage};
+pub use account::{
+    Account, AccountSource, AccountTarget, Archive, ArchiveScope, CompleteExport, CompleteReport, Storage,
+    gaps,
+};
 pub use accounts::{AccountEntry, read_accounts, user_map_of};
 pub use error::{ErrorKind, ImportError};
 pub use extras::Coverage;

@@ -1,31 +1,53 @@
-//! `facteur export --complete`: everything that the cluster has of one account, with checksums.
+//! `facteur export --complete` and `--to zip:`: one account as a whole, with checksums.
 
+use std::io::{self, IsTerminal};
+use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use admin_cli::human;
 use host::exit::{Exit, Failure, OrExit};
 use host::output;
 use import::{
-    Account, AccountIdentity, CompleteExport, CompleteReport, Finding, FindingKind, ImportError, MailLocation,
+    Account, AccountIdentity, Archive, ArchiveScope, CompleteExport, CompleteReport, Finding, ImportError,
+    MailLocation, MoveOptions, NodeReserves, Storage,
 };
-use mailstore::backend::BackendState;
+use mailstore::address::Address;
 use mailstore::plural::counted;
 use mailstore::ports::AccountSelector;
-use mailstore::{AccountId, Rejection, StoreError};
+use mailstore::query::AccountInfo;
+use mailstore::{AccountId, ClusterId, Rejection, StoreError};
+use serde_json::{Map, Value};
 
 use super::show::{finding_line, report_json};
-use super::{connected, room};
-use crate::arguments::{ExportArguments, Format, SettingsArguments};
+use super::{connected, omissions, room};
+use crate::arguments::{Destination, ExportArguments, Format, SettingsArguments};
 use crate::commands;
 
+/// What an export writes.
+enum Output {
+    Directory(PathBuf),
+    ZipFile(PathBuf),
+    ZipStream,
+}
+
+/// The export of one account.
+struct WholeExport {
+    storage: Arc<dyn Storage>,
+    cluster: Option<ClusterId>,
+    scope: ArchiveScope,
+    reserves: NodeReserves,
+}
+
 pub(super) fn export(settings: &SettingsArguments, arguments: &ExportArguments) -> Result<ExitCode, Failure> {
-    let (MailLocation::Maildir(path), Some(name)) = (&arguments.to, &arguments.accounts.account) else {
-        return Err(Failure::new(Exit::Usage, "--complete needs --to maildir:DIR"));
+    let Some(name) = &arguments.accounts.account else {
+        return Err(Failure::new(Exit::Usage, "a ZIP file holds one account; name it"));
     };
+    let to = output_of(arguments, name)?;
     // Only its ID leads to a removed account whose address has passed to another.
     let selector = AccountId::from_hex(name.as_str())
         .map_or(AccountSelector::Address(name.clone()), AccountSelector::Id);
-    let root = path.of(arguments.access.user.as_deref().unwrap_or(name.as_str()));
+    let scope = if arguments.complete { ArchiveScope::Complete } else { ArchiveScope::Mail };
     let reserves = room::reserves(&commands::load(settings, None)?, &arguments.connection);
     connected(settings, &arguments.connection, async |storage, cluster| {
         let shown = storage.account_show(&selector).await;
@@ -39,57 +61,122 @@ pub(super) fn export(settings: &SettingsArguments, arguments: &ExportArguments) 
                 Failure::new(Exit::Data, reason).advise(format!("export {owner}, which has its mail"))
             );
         }
-        let exported = async {
-            let info = shown?;
-            let mut findings = gaps(&info.account);
-            let described = admin_cli::describe_account(&info, &*storage).await;
-            let mut description = described.unwrap_or_else(|error| {
-                findings.push(Finding::failed("settings and history", &error));
-                serde_json::Map::new()
-            });
-            description.insert("exported".to_owned(), format!("{:.0}", jiff::Timestamp::now()).into());
-            let identity = AccountIdentity::new(&info.account, cluster.id);
-            let selector = AccountSelector::Id(info.account.id);
-            if reserves.covers(&root) {
-                reserves
-                    .check(&[(root.clone(), room::export_bytes(&*storage, &selector, None, false).await?)])?;
-            }
-            let account = Account { storage, selector };
-            CompleteExport::new(account, identity, root, findings)?.keeping(reserves).run(description).await
+        let export = WholeExport { storage, cluster: cluster.id, scope, reserves };
+        let exported = match shown {
+            Ok(info) => Box::pin(export.run(&info, &to)).await,
+            Err(error) => Err(error.into()),
         };
-        let exported: Result<_, ImportError> = exported.await;
         let exit = match &exported {
             Err(error) if error.is_retryable() => Exit::Unavailable,
             Err(ImportError::NoRoom { .. }) => Exit::CannotCreate,
             Err(_) | Ok(_) => Exit::Data,
         };
         let exported = exported.or_exit(exit, format!("failed to export {name}"))?;
-        print(name.as_str(), &exported, arguments.accounts.output)?;
+        let summary = summary(name.as_str(), &exported, scope, arguments.accounts.output);
+        if matches!(arguments.accounts.output, Format::Table) {
+            for finding in &exported.report.findings {
+                output::print_error(&format!("{name}: {}", finding_line(finding)));
+            }
+        }
+        match to {
+            Output::ZipStream => {
+                // The archive is written, and there is nowhere left to report a failure.
+                let _ = io::Write::write_all(&mut io::stderr(), summary.as_bytes());
+            }
+            Output::Directory(_) | Output::ZipFile(_) => output::print(&summary)?,
+        }
         if exported.report.is_complete() {
             return Ok(ExitCode::SUCCESS);
         }
         Err(Failure::new(Exit::Data, "the export is not complete")
-            .advise("keep it, fix the cause, and export again to another directory"))
+            .advise("keep it, fix the cause, and export again to another place"))
     })
 }
 
-/// Returns the mail of an account that is not in this cluster.
-fn gaps(account: &mailstore::account::Account) -> Vec<Finding> {
-    let mut gaps = Vec::new();
-    if let Some(backend) = &account.backend
-        && backend.state != BackendState::Local
-    {
-        let subject = format!("mail at {}", backend.server);
-        let reason = "the account is served by this passthrough backend; preserve its mail there";
-        gaps.push(Finding::new(FindingKind::Failed, subject, reason));
+fn output_of(arguments: &ExportArguments, name: &Address) -> Result<Output, Failure> {
+    let accounts = &arguments.accounts;
+    let selections = [
+        ("--exclude", !accounts.exclude.is_empty()),
+        ("--skip", !accounts.skip.is_empty()),
+        ("--into", accounts.into.is_some()),
+        ("--dry-run", accounts.dry_run),
+        ("--only-new", arguments.only_new),
+        ("--follow-source", arguments.follow_source),
+    ];
+    if let Some((option, _)) = selections.iter().find(|(_, is_given)| *is_given) {
+        return Err(Failure::new(Exit::Usage, format!("{option} does not apply to a ZIP file")));
     }
-    if let Err(error) = import::check_restored(account.restoration, false) {
-        gaps.push(Finding::failed("mail in the backup", &error));
+    match &arguments.to {
+        Destination::Site(MailLocation::Maildir(path)) => {
+            Ok(Output::Directory(path.of(arguments.access.user.as_deref().unwrap_or(name.as_str()))))
+        }
+        Destination::Site(MailLocation::Imap(_) | MailLocation::Mbox(..)) => {
+            Err(Failure::new(Exit::Usage, "--complete needs --to maildir:DIR or zip:FILE"))
+        }
+        Destination::ZipFile(path) => Ok(Output::ZipFile(path.clone())),
+        // A terminal also changes line endings, as with `kubectl exec -t`.
+        Destination::ZipStream if io::stdout().is_terminal() => {
+            Err(Failure::new(Exit::Usage, "refusing to write a ZIP file to a terminal")
+                .advise("redirect standard output, and run `kubectl exec` or `ssh` without -t"))
+        }
+        Destination::ZipStream => Ok(Output::ZipStream),
     }
-    gaps
 }
 
-fn print(name: &str, exported: &CompleteReport, format: Format) -> Result<(), Failure> {
+impl WholeExport {
+    async fn run(self, info: &AccountInfo, to: &Output) -> Result<CompleteReport, ImportError> {
+        let selector = AccountSelector::Id(info.account.id);
+        let is_complete = self.scope == ArchiveScope::Complete;
+        if let Output::Directory(path) | Output::ZipFile(path) = to
+            && self.reserves.covers(path)
+        {
+            let plain = MoveOptions::default();
+            let options = if is_complete { None } else { Some(&plain) };
+            let is_one_file = matches!(to, Output::ZipFile(_));
+            let bytes = room::export_bytes(&*self.storage, &selector, options, is_one_file).await?;
+            self.reserves.check(&[(path.clone(), bytes)])?;
+        }
+        let now = jiff::Timestamp::now();
+        let (mut description, mut findings) = self.describe(info).await;
+        let file = match to {
+            Output::Directory(root) => {
+                description.insert("exported".to_owned(), format!("{now:.0}").into());
+                findings.extend(import::gaps(&info.account));
+                let identity = AccountIdentity::new(&info.account, self.cluster);
+                let account = Account { storage: self.storage, selector };
+                let export = CompleteExport::new(account, identity, root.clone(), findings)?;
+                return export.keeping(self.reserves).run(description).await;
+            }
+            Output::ZipFile(path) => Some(path),
+            Output::ZipStream => None,
+        };
+        let storage = Arc::clone(&self.storage);
+        let mut archive = Archive::new(storage, &info.account, self.scope, now);
+        archive.description.extend(description);
+        archive.findings.extend(findings);
+        let mut exported = match file {
+            Some(path) => archive.save(path, self.reserves).await?,
+            None => archive.print().await?,
+        };
+        if !is_complete {
+            exported.report.record(omissions::of_export(info, &*self.storage).await);
+        }
+        Ok(exported)
+    }
+
+    /// Returns the settings and history that only a complete export has, or why they are missing.
+    async fn describe(&self, info: &AccountInfo) -> (Map<String, Value>, Vec<Finding>) {
+        if self.scope == ArchiveScope::Mail {
+            return (Map::new(), Vec::new());
+        }
+        match admin_cli::describe_account(info, &*self.storage).await {
+            Ok(description) => (description, Vec::new()),
+            Err(error) => (Map::new(), vec![Finding::failed("settings and history", &error)]),
+        }
+    }
+}
+
+fn summary(name: &str, exported: &CompleteReport, scope: ArchiveScope, format: Format) -> String {
     let CompleteReport { report, deleted, queued, checksums, digest } = exported;
     match format {
         Format::Json => {
@@ -98,19 +185,20 @@ fn print(name: &str, exported: &CompleteReport, format: Format) -> Result<(), Fa
             value["deleted"] = (*deleted).into();
             value["queued"] = (*queued).into();
             value["sha256"] = digest.as_str().into();
-            output::print(&format!("{value:#}\n"))
+            format!("{value:#}\n")
         }
         Format::Table => {
-            for finding in &report.findings {
-                output::print_error(&format!("{name}: {}", finding_line(finding)));
-            }
-            output::print(&format!(
-                "{name}: {}, of which {deleted} deleted and {queued} queued; {}, {}\n{digest}  {}\n",
+            let hidden = match scope {
+                ArchiveScope::Complete => format!(", of which {deleted} deleted and {queued} queued"),
+                ArchiveScope::Mail => String::new(),
+            };
+            format!(
+                "{name}: {}{hidden}; {}, {}\n{digest}  {}\n",
                 counted(report.balance.stored, "message"),
                 counted(report.mailboxes, "mailbox"),
                 human(report.bytes),
                 checksums.display()
-            ))
+            )
         }
     }
 }

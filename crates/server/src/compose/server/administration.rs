@@ -94,6 +94,7 @@ impl Server {
             ports,
             authentication: router,
             single_sign_on: if has_provider { self.clients.issuers.clone() } else { None },
+            download_pace: node.download_pace(),
             tickets: Box::new(Tickets(node)),
             overview: Box::new(page.clone()),
             topology: Box::new(move || known.get()),

@@ -4,6 +4,7 @@
 //! pass finds it where it went, and the [`Ledger`] recognizes it there. No file is removed, so a message that moves may be written
 //! in both places.
 
+mod archive;
 mod catalog;
 mod ledger;
 mod record;
@@ -14,6 +15,7 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use bytes::Bytes;
+use mailstore::backend::BackendState;
 use mailstore::import::ImportedMailbox;
 use mailstore::mailbox::Mailbox;
 use mailstore::message::EmailId;
@@ -27,9 +29,10 @@ use crate::account::{Account, BATCH_MESSAGES};
 use crate::error::ImportError;
 use crate::files::write::create_private;
 use crate::files::{FileTarget, FileWriter, Layout, NodeReserves, blocking, checksums, is_empty, refuse};
-use crate::identity::AccountIdentity;
-use crate::report::{Finding, Report};
+use crate::identity::{AccountIdentity, check_restored};
+use crate::report::{Finding, FindingKind, Report};
 use crate::target::{Mode, Target, Writer};
+pub use archive::{Archive, ArchiveScope};
 use catalog::Catalog;
 use ledger::{Identity, Ledger};
 use spool::Spool;
@@ -52,7 +55,7 @@ pub struct CompleteExport {
     report: Report,
 }
 
-/// The result of a [`CompleteExport`].
+/// The result of a [`CompleteExport`] or an [`Archive`].
 #[derive(Debug)]
 pub struct CompleteReport {
     /// All messages, and what is missing.
@@ -324,6 +327,23 @@ impl CompleteExport {
             Err(error) => self.ledger.miss(place, uid, identity, &error),
         }
     }
+}
+
+/// Returns the mail of an account that is not in this cluster.
+#[must_use]
+pub fn gaps(account: &mailstore::account::Account) -> Vec<Finding> {
+    let mut gaps = Vec::new();
+    if let Some(backend) = &account.backend
+        && backend.state != BackendState::Local
+    {
+        let subject = format!("mail at {}", backend.server);
+        let reason = "the account is served by this passthrough backend; preserve its mail there";
+        gaps.push(Finding::new(FindingKind::Failed, subject, reason));
+    }
+    if let Err(error) = check_restored(account.restoration, false) {
+        gaps.push(Finding::failed("mail in the backup", &error));
+    }
+    gaps
 }
 
 /// Returns a listed message from a response. If its mailbox was renumbered since the listing, the UID may be that of another.

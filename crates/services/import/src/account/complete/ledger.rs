@@ -49,6 +49,11 @@ impl Ledger {
         self.failures.clear();
     }
 
+    /// Drops the misses of earlier passes, so that only the current listing must be written.
+    pub(super) fn forget_earlier_passes(&mut self) {
+        self.missed_earlier.clear();
+    }
+
     pub(super) fn add(&mut self, identity: Identity) {
         self.written.insert(identity);
     }

@@ -78,6 +78,6 @@ fn time(time: Timestamp) -> Option<String> {
     time_of_second(time.seconds().try_into().ok()?)
 }
 
-fn time_of_second(second: i64) -> Option<String> {
+pub(super) fn time_of_second(second: i64) -> Option<String> {
     Some(jiff::Timestamp::from_second(second).ok()?.to_string())
 }
