@@ -108,5 +108,5 @@ fn read_trusted(directory: &Path) -> Result<TrustedCas, Failure> {
 }
 
 pub(crate) fn read_text(path: &Path) -> Result<String, Failure> {
-    fs::read_to_string(path).or_exit(Exit::Config, path.display())
+    host::text_file::read(path, host::bounded_file::SECRET_BYTES_MAX).or_exit(Exit::Config, path.display())
 }

@@ -5,7 +5,6 @@
 
 pub mod rotation;
 
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -63,7 +62,8 @@ impl ClusterKeys {
     /// Fails if it is missing or malformed.
     pub fn read(directory: &Path) -> Result<Self, Failure> {
         let path = Self::path(directory);
-        let bytes = fs::read(&path).or_exit(Exit::Config, path.display());
+        let bytes = host::bounded_file::read(&path, host::bounded_file::SECRET_BYTES_MAX)
+            .or_exit(Exit::Config, path.display());
         let bytes = bytes.map_err(|failure| {
             failure.advise(
                 "`tls.ca_dir` must contain the storage nodes' shared secret, which `facteur pki init` \
@@ -128,6 +128,7 @@ fn derive(context: &str, secret: &Secret<[u8; SECRET_BYTES]>) -> Secret<[u8; SEC
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;

@@ -21,6 +21,8 @@ use crate::source::Source;
 
 /// The kind of the file's stable IDs.
 const ID_KIND: &str = "passwd-file";
+/// Maximum size of the file. It fits more than a million users.
+const FILE_BYTES_MAX: u64 = 256 << 20;
 
 /// A passwd-file, which is reloaded when it changes.
 pub(crate) struct PasswdFile {
@@ -137,7 +139,8 @@ impl PasswdFile {
                 Some((before, known)) if *before == now => return Ok(Arc::clone(known)),
                 // A writer may not have finished, so the loop checks the file again.
                 Some(_) | None => {
-                    let content = self.access(|path| std::fs::read(path)).await.map_err(failed)?;
+                    let content =
+                        self.access(|path| bounded_file::read(path, FILE_BYTES_MAX)).await.map_err(failed)?;
                     if content.is_empty() && read.as_ref().is_some_and(|(_, known)| !known.users.is_empty()) {
                         let cause = "the file has been truncated; to remove all users, leave a comment in it";
                         return Err(failed(std::io::Error::other(cause)));

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::fs;
 use std::path::PathBuf;
 
 use data_dir::at_rest::inventory::{self, StoredFile};
@@ -54,12 +53,14 @@ fn encrypted(settings: &Settings) -> Result<(PathBuf, DataKeyNumber), Failure> {
     let named = &settings.server.data_dir;
     let data = std::path::absolute(named).or_exit(Exit::Data, named.display())?;
     let file = data.join(KEYS_FILE);
-    let text = fs::read_to_string(&file).or_exit(Exit::Data, file.display()).map_err(|failure| {
-        failure.advise(
-            "a data directory is encrypted only after a server has run in it with \
+    let text = host::text_file::read(&file, host::bounded_file::SECRET_BYTES_MAX)
+        .or_exit(Exit::Data, file.display())
+        .map_err(|failure| {
+            failure.advise(
+                "a data directory is encrypted only after a server has run in it with \
                  `encryption.keys_file` set",
-        )
-    })?;
+            )
+        })?;
     let newest = DataKeys::newest_in(&text);
     let damaged = || Failure::new(Exit::Data, format!("{}: file is corrupt", file.display()));
     Ok((data, newest.ok_or_else(damaged)?))

@@ -44,8 +44,7 @@ pub fn receiver(settings: &Settings) -> Result<Option<ConfiguredReceiver>, Failu
     let context = options::file_context("webhook.ca_file", &settings.webhook.ca_file);
     let tls = MailClient::pinning_file(&settings.webhook.ca_file, Clock::system())
         .or_exit(Exit::Config, context)?;
-    let secrets = secrets(&secret_file, std::fs::read(&secret_file))
-        .map_err(|line| Failure::new(Exit::Config, line))?;
+    let secrets = secrets(&secret_file).map_err(|line| Failure::new(Exit::Config, line))?;
     let client = HttpClient::new(&tls, RESPONSE_BYTES_MAX, CONNECT_TIMEOUT);
     Ok(Some(ConfiguredReceiver {
         http: HttpReceiver::new(client, endpoint, secrets),
@@ -54,7 +53,8 @@ pub fn receiver(settings: &Settings) -> Result<Option<ConfiguredReceiver>, Failu
     }))
 }
 
-fn secrets(file: &Path, content: std::io::Result<Vec<u8>>) -> Result<Secrets, String> {
+fn secrets(file: &Path) -> Result<Secrets, String> {
+    let content = host::bounded_file::read(file, host::bounded_file::SECRET_BYTES_MAX);
     let parsed = content.map_err(|error| error.to_string()).and_then(|content| Secrets::parse(&content));
     parsed.map_err(|cause| format!("settings: `webhook.secret_file`: {}: {cause}", file.display()))
 }
@@ -64,7 +64,9 @@ impl Receiver for ConfiguredReceiver {
     async fn send(&self, notice: &Notice, now: Timestamp) -> Result<(), WebhookError> {
         let mut read_at = self.read_at.lock().await;
         if read_at.elapsed() >= SECRETS_AGE_MAX {
-            match secrets(&self.secret_file, tokio::fs::read(&self.secret_file).await) {
+            let file = self.secret_file.clone();
+            let read = tokio::task::spawn_blocking(move || secrets(&file)).await;
+            match read.unwrap_or_else(|error| Err(error.to_string())) {
                 Ok(secrets) => self.http.replace_secrets(secrets),
                 Err(error) => {
                     tracing::warn!(error, "failed to reload the webhook's secrets; keeping the earlier ones")

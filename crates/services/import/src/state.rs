@@ -4,7 +4,7 @@ mod numbering;
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
-use std::io::Write;
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,6 +21,20 @@ use crate::source::SourceCounters;
 use crate::target::Mode;
 use crate::uids;
 use numbering::Numbering;
+
+/// Maximum size of a line. The file has no limit, because it grows with every run.
+const LINE_MEBIBYTES_MAX: u64 = 64;
+
+/// Reads a line, with its end if it has one.
+fn next_line(stored: &mut impl BufRead) -> io::Result<Option<Vec<u8>>> {
+    let mut line = Vec::new();
+    let mut limited = Read::take(stored, LINE_MEBIBYTES_MAX << 20);
+    limited.read_until(b'\n', &mut line)?;
+    if limited.limit() == 0 {
+        return Err(io::Error::other(format!("a line is larger than the limit of {LINE_MEBIBYTES_MAX} MiB")));
+    }
+    Ok(Some(line).filter(|line| !line.is_empty()))
+}
 
 /// The state file of an account: an append-only log with a line for each change. A torn line is ignored.
 #[derive(Clone, Debug)]
@@ -198,12 +212,16 @@ impl State {
             imported_names: BTreeMap::new(),
             in_flight: BTreeMap::new(),
         };
-        let text = match std::fs::read(path) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
-            text => text.map_err(ImportError::file(path))?,
+        let mut stored = match File::open(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Ok(Self(Arc::new(Mutex::new(lines))));
+            }
+            opened => BufReader::new(opened.map_err(ImportError::file(path))?),
         };
-        for line in text.split(|byte| *byte == b'\n') {
-            match serde_json::from_slice(line) {
+        let mut is_torn = false;
+        while let Some(line) = next_line(&mut stored).map_err(ImportError::file(path))? {
+            is_torn = !line.ends_with(b"\n");
+            match serde_json::from_slice(&line) {
                 Ok(Line::Seen(name, seen)) => {
                     lines.seen.insert(name, seen);
                 }
@@ -235,7 +253,7 @@ impl State {
                 Err(_) => {}
             }
         }
-        if text.last().is_some_and(|byte| *byte != b'\n') {
+        if is_torn {
             lines.write(b"\n")?;
         }
         Ok(Self(Arc::new(Mutex::new(lines))))

@@ -7,7 +7,6 @@
 
 #![deny(missing_docs)]
 
-pub mod bounded_file;
 pub mod core_dumps;
 pub mod durable_file;
 pub mod exit;
@@ -28,6 +27,7 @@ pub mod tcp_socket;
 pub mod text_file;
 pub mod unix_socket;
 
+pub use bounded_file;
 pub use restart::restart;
 pub use system::{
     disk_bytes, name, namespace, now, pod, raise_open_files, random, thread_cpu_time, thread_runnable_time,

@@ -5,7 +5,6 @@
 //! step can be repeated.
 
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -95,11 +94,10 @@ fn next_key(directory: &Path) -> PathBuf {
 /// Returns the prepared successor, provided that its certificate is among the trusted ones.
 fn successor(directory: &Path, trusted: &str) -> Result<Option<CertificateAuthority>, TlsError> {
     let path = next_key(directory);
-    let key = match fs::read_to_string(&path) {
-        Ok(key) => zeroize::Zeroizing::new(key),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(source) => return Err(TlsError::ReadFile { path, source }),
+    let Some(bytes) = files::read_if_present(&path)?.map(zeroize::Zeroizing::new) else {
+        return Ok(None);
     };
+    let key = zeroize::Zeroizing::new(String::from_utf8_lossy(&bytes).into_owned());
     let public_key = KeyPair::from_pem(&key)?.subject_public_key_info();
     if !certificate::sections(trusted).any(|section| certificate::has_key(section, &public_key)) {
         return Ok(None);

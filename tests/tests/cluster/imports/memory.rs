@@ -61,6 +61,35 @@ fn oversized_file_is_refused_by_each_command() {
 }
 
 #[test]
+fn oversized_file_of_a_setting_or_of_the_state_is_refused() {
+    let (server, scratch, [alice, _]) = (start(), Scratch::new(), ACCOUNTS);
+    let path = |name: &str| scratch.join(name).display().to_string();
+    for directory in ["sieve/before", "old/cur"] {
+        fs::create_dir_all(path(directory)).expect("created");
+    }
+    for name in ["large", "sieve/before/large.sieve"] {
+        write_large(&path(name), "");
+    }
+    let large = path("large");
+    let webhook =
+        [format!("webhook.url=http://{}/", server.access().imap), format!("webhook.secret_file={large}")];
+    let site_scripts = [format!("sieve.scripts_dir={}", path("sieve"))];
+    for settings in [&webhook[..], &site_scripts] {
+        let options = settings.iter().flat_map(|setting| ["--set", setting.as_str()]);
+        let check: Vec<_> = ["config", "check"].into_iter().chain(options).collect();
+        assert_refused(&server.config_path(), &check, "larger than the limit of");
+    }
+
+    let (from, state) = (format!("maildir:{}", path("old")), path("state"));
+    let import = ["import", alice, "--from", &from, "--state", &state];
+    server.admin_ok(&import);
+    for file in cluster_tests::damage::files(&scratch.join("state")) {
+        write_large(&file.to_string_lossy(), "");
+    }
+    assert_refused(&server.config_path(), &import, "larger than the limit of");
+}
+
+#[test]
 fn oversized_message_is_refused_from_each_source() {
     let (server, scratch, [alice, _]) = (start(), Scratch::new(), ACCOUNTS);
     let path = |name: &str| scratch.join(name).display().to_string();

@@ -2,7 +2,6 @@
 //!
 //! A renewal signs the same subject and the same public key again, so it can give its caller nothing that it did not have.
 
-use std::fs;
 use std::time::Duration;
 
 use host::exit::{Exit, Failure, OrExit};
@@ -42,7 +41,11 @@ impl Certificates {
         Ok(vec![
             file("ca.pem", self.inner.files.trusted()?.pem()),
             file("ca.key", key.as_bytes()),
-            file("cluster.secret", fs::read(&secret).or_exit(Exit::Io, secret.display())?),
+            file(
+                "cluster.secret",
+                host::bounded_file::read(&secret, host::bounded_file::SECRET_BYTES_MAX)
+                    .or_exit(Exit::Io, secret.display())?,
+            ),
         ])
     }
 

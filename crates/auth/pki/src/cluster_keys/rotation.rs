@@ -70,7 +70,7 @@ fn next_path(directory: &Path) -> PathBuf {
 /// Returns the prepared secret. One that is missing from the cluster's file was never distributed and is ignored.
 fn next(directory: &Path, keys: &ClusterKeys) -> Result<Option<[u8; SECRET_BYTES]>, Failure> {
     let path = next_path(directory);
-    let next = match fs::read(&path) {
+    let next = match host::bounded_file::read(&path, host::bounded_file::SECRET_BYTES_MAX) {
         Ok(next) => <[u8; SECRET_BYTES]>::try_from(next).ok(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => return Err(error).or_exit(Exit::Io, path.display()),

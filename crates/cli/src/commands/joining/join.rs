@@ -90,7 +90,8 @@ fn read_invitation() -> Result<IssuedInvitation, Failure> {
     let text = if io::stdin().is_terminal() {
         TerminalPrompt.ask("Invitation: ")
     } else {
-        io::read_to_string(io::stdin())
+        host::bounded_file::read_from(io::stdin(), host::bounded_file::SECRET_BYTES_MAX)
+            .and_then(|bytes| host::text_file::decode(&bytes))
     };
     invitation::decode(&text.or_exit(Exit::Io, "failed to read the invitation")?).ok_or_else(|| {
         Failure::new(Exit::Data, "that is not a complete invitation")
@@ -190,7 +191,8 @@ impl Machine<'_> {
             durable_file::replace(&path, &host::random::<32>())
                 .or_exit(Exit::CannotCreate, path.display())?;
         }
-        fs::read(&path).or_exit(Exit::Io, path.display())
+        host::bounded_file::read(&path, host::bounded_file::SECRET_BYTES_MAX)
+            .or_exit(Exit::Io, path.display())
     }
 
     /// Returns the machine's settings file as it is to be, with the files that it names below `directory`.

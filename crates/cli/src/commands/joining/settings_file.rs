@@ -22,7 +22,8 @@ pub(super) struct SettingsFile {
 impl SettingsFile {
     /// Reads the file. A missing one is empty.
     pub(super) fn read(path: &Path) -> Result<Self, Failure> {
-        let text = match fs::read_to_string(path) {
+        let read = host::bounded_file::read(path, host::bounded_file::SECRET_BYTES_MAX);
+        let text = match read.and_then(|bytes| String::from_utf8(bytes).map_err(io::Error::other)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
             read => read.or_exit(Exit::Config, path.display())?,
         };

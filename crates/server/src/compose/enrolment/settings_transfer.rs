@@ -151,7 +151,8 @@ impl Transfer<'_> {
 
     fn read(&mut self, path: &Path, name: &str) -> Result<(), Failure> {
         if !path.is_dir() {
-            let content = fs::read(path).or_exit(Exit::Io, path.display())?;
+            let content = host::bounded_file::read(path, host::bounded_file::LIST_BYTES_MAX)
+                .or_exit(Exit::Io, path.display())?;
             self.files.push(JoinFile { name: name.to_owned(), content: content.into() });
             return Ok(());
         }

@@ -258,7 +258,7 @@ fn find(directory: &Path, below: &Path, files: &mut Files) -> io::Result<()> {
         let is_list = list_name(&path).is_some();
         if is_list || has_extension(&path, EXTENSION) {
             let content = if is_list || runs(&path) {
-                fs::read(&file).map_err(|error| error.to_string())
+                bounded_file::read(&file, bounded_file::LIST_BYTES_MAX).map_err(|error| error.to_string())
             } else {
                 Err(format!(
                     "scripts are not loaded from here, only from {BEFORE}/, {AFTER}/, {GLOBAL}/, {IMAP}/ \

@@ -104,8 +104,9 @@ impl S3Identity {
 
 /// The content of the file is sent as a header, unchanged.
 fn check_authorization_token(file: &Path) -> Result<()> {
-    let token = std::fs::read_to_string(file).map_err(|source| Error::io(file, source))?;
-    if is_header_value(&token) {
+    let token =
+        bounded_file::read(file, bounded_file::SECRET_BYTES_MAX).map_err(|source| Error::io(file, source))?;
+    if std::str::from_utf8(&token).is_ok_and(is_header_value) {
         Ok(())
     } else {
         Err(Error::InvalidDestination(

@@ -68,7 +68,8 @@ impl Collector {
         }
         let mut headers = HeaderMap::new();
         if let Some(path) = &self.headers_file {
-            let file = std::fs::read(path).map_err(|error| error.to_string());
+            let file =
+                bounded_file::read(path, bounded_file::SECRET_BYTES_MAX).map_err(|error| error.to_string());
             let parsed = file.and_then(|file| parse_headers(&file));
             headers = parsed.map_err(|problem| file_error("headers file", path, problem))?;
         }

@@ -33,6 +33,8 @@ struct Model {
     holders: BTreeMap<Name, Holder>,
     hosted: BTreeSet<&'static str>,
     configured: BTreeSet<&'static str>,
+    /// The domains that have had an alias. A rename does not claim one that exists only for that reason.
+    aliased: BTreeSet<&'static str>,
     lapses: usize,
 }
 
@@ -49,10 +51,14 @@ impl Model {
     async fn step(&mut self) -> String {
         let (name, other, choice) = (self.name(), self.name(), self.random.below(4));
         let (router, own) = (self.office.router.clone(), text(name));
+        let may_rename = !self.holders.contains_key(&other)
+            && other != name
+            && (self.hosted.contains(other.0) || !self.aliased.contains(other.0));
         let before = self.holders.remove(&name);
         let after = match (before, choice) {
             (None, 0) => {
                 router.alias_add(&by_address(ANNA), address(&own)).await.expect("an alias");
+                self.aliased.insert(name.0);
                 Some(Holder::Alias)
             }
             (None, 1) => {
@@ -67,7 +73,7 @@ impl Model {
                 remove(&self.office, &own, 24 * HOUR).await;
                 Some(Holder::Removed)
             }
-            (Some(Holder::Account), 1) if other != name && !self.holders.contains_key(&other) => {
+            (Some(Holder::Account), 1) if may_rename => {
                 router
                     .account_rename(&by_address(&own), address(&text(other)), false)
                     .await
@@ -128,6 +134,7 @@ async fn domain_is_hosted_exactly_while_it_is_configured_or_in_use() {
             holders: BTreeMap::new(),
             hosted: BTreeSet::new(),
             configured: BTreeSet::new(),
+            aliased: BTreeSet::new(),
             lapses: 0,
         };
         let mut trace = Vec::new();

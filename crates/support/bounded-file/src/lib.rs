@@ -1,10 +1,9 @@
 //! Reads an input that must fit in memory, and refuses a larger one before holding it.
+#![deny(missing_docs)]
 
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
-
-use crate::size::human;
 
 /// Maximum size of a file with a secret, keys or certificates.
 pub const SECRET_BYTES_MAX: u64 = 4 << 20;
@@ -42,7 +41,12 @@ pub fn read_from(input: impl Read, bytes_max: u64) -> io::Result<Vec<u8>> {
 }
 
 fn too_large(bytes_max: u64) -> io::Error {
-    io::Error::new(io::ErrorKind::FileTooLarge, format!("larger than the limit of {}", human(bytes_max)))
+    let (unit, bytes) = if bytes_max < 1 << 20 { ("KiB", 1 << 10) } else { ("MiB", 1 << 20) };
+    let tenths = u128::from(bytes_max) * 10 / bytes;
+    io::Error::new(
+        io::ErrorKind::FileTooLarge,
+        format!("larger than the limit of {}.{} {unit}", tenths / 10, tenths % 10),
+    )
 }
 
 #[cfg(test)]
