@@ -21,7 +21,7 @@ use mailstore_engine::rows::MemoryRows;
 
 use super::counterparts::Counterparts;
 use super::lease::LEASE_KEY;
-use super::parts::{Part, parts_of};
+use super::parts::{Part, labelled_grants, parts_of};
 use super::secured::{LEFT_OUT, is_secured_since};
 use super::setting::Setting;
 use super::target::Target;
@@ -321,24 +321,21 @@ impl Restorer {
         if self.request.is_dry_run || is_copy(target, saved) {
             return Ok(());
         }
-        for (address, id) in grantees(saved)? {
-            if let Some(id) = id
-                && let Some(successor) = self.successor_of(id, Some(&address)).await?
-            {
-                target.grantees.insert(address, successor.address);
+        for (label, (id, address)) in grantees(saved)? {
+            if let Some(successor) = self.successor_of(id, Some(&address)).await? {
+                target.grantees.insert(label, successor.address);
             }
         }
         Ok(())
     }
 }
 
-/// Returns the accounts that a saved account's ACLs list under each address; `None` if they list several.
-fn grantees(saved: Saved<'_>) -> Result<BTreeMap<Address, Option<AccountId>>, StoreError> {
+/// Returns the accounts that a saved account's ACLs list, with their stored addresses, by their [labels](labelled_grants).
+fn grantees(saved: Saved<'_>) -> Result<BTreeMap<Address, (AccountId, Address)>, StoreError> {
     let mut grantees = BTreeMap::new();
-    for (_, grant) in read::all_grants(&saved.state.rows)? {
-        if let Grantee::Account { account, address } = grant.to {
-            let known = grantees.entry(address).or_insert(Some(account));
-            *known = known.filter(|known| *known == account);
+    for (_, label, grant) in labelled_grants(&saved.state.rows)? {
+        if let (Some(label), Grantee::Account { account, address }) = (label, grant.to) {
+            grantees.insert(label, (account, address));
         }
     }
     Ok(grantees)

@@ -1,5 +1,6 @@
 //! An account's data other than messages, as parts that can be compared and restored individually.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use account_store::{read_extras, tables};
@@ -14,9 +15,11 @@ use mailstore::import::ImportCommand;
 use mailstore::login::{LoginChange, NewAppPassword};
 use mailstore::login::{ProtocolSwitch, Protocols};
 use mailstore::mailbox::SpecialUse;
+use mailstore::name::MailboxName;
 use mailstore::ports::{AccountExtras, ImportedAnnotation, ImportedGrant};
 use mailstore::query::AccountInfo;
 use mailstore::query::MailboxRef;
+use mailstore::rights::{Grant, Grantee};
 use mailstore::script::{Script, ScriptCommand, ScriptName};
 use mailstore::support::{SupportCommand, passes_mail_on};
 use mailstore::time::Timestamp;
@@ -84,6 +87,10 @@ pub(super) fn parts_of(
         parts.push(change(what, Command::Account(AccountCommand::ChangeLogin(add))));
     }
     let mut extras = read_extras(rows, account.id)?;
+    extras.rights = labelled_grants(rows)?
+        .into_iter()
+        .map(|(mailbox, to, Grant { rights, denied, .. })| ImportedGrant { mailbox, to, rights, denied })
+        .collect();
     let granted = extras.rights.iter_mut().map(|grant| &mut grant.mailbox);
     let annotated = extras.annotations.iter_mut();
     for name in granted.chain(annotated.filter_map(|annotation| annotation.mailbox.as_mut())) {
@@ -117,6 +124,30 @@ pub(super) fn parts_of(
     add_settings(&tables::account_info(rows)?, is_copy, &mut parts);
     add_restrictions(rows, &mut parts)?;
     Ok(parts)
+}
+
+/// Returns all ACL entries, each with a name that only its grantee has: the stored address, or the ID if several accounts had that.
+pub(super) fn labelled_grants(
+    rows: &MemoryRows,
+) -> Result<Vec<(MailboxName, Option<Address>, Grant)>, StoreError> {
+    let mut grants = read::all_grants(rows)?;
+    grants.sort_by(|(one, _), (other, _)| one.cmp(other));
+    let mut holders = BTreeMap::<Address, BTreeSet<AccountId>>::new();
+    for (_, grant) in &grants {
+        if let Grantee::Account { account, address } = &grant.to {
+            holders.entry(address.clone()).or_default().insert(*account);
+        }
+    }
+    let labelled = grants.into_iter().map(|(mailbox, grant)| {
+        let label = match &grant.to {
+            Grantee::Account { account, address } if holders[address].len() > 1 => {
+                Some(Address::parse(&account.to_string()).expect("invariant: an ID is a valid login name"))
+            }
+            to => to.address(),
+        };
+        (mailbox, label, grant)
+    });
+    Ok(labelled.collect())
 }
 
 fn add_restrictions(rows: &MemoryRows, parts: &mut Parts) -> Result<(), StoreError> {

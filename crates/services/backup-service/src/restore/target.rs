@@ -40,7 +40,7 @@ pub(super) struct Target {
     pub(super) is_secured_again: bool,
     /// Whether the target is a copy of an account that is still served, whose user must not be able to open it.
     pub(super) withholds_passwords: bool,
-    /// The current address of each grantee that has an account here, by its address in the saved ACLs.
+    /// The current address of each grantee that has an account here, by its label in the saved ACLs.
     pub(super) grantees: BTreeMap<Address, Address>,
     /// If a finished restore is repeated: the messages that are still where it put them, by saved mailbox.
     pub(super) unmoved: BTreeMap<MailboxId, Messages>,

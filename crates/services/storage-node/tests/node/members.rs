@@ -3,27 +3,29 @@
 use std::time::Duration;
 
 use accounts::AccountRouter;
-use mailstore::StoreError;
 use mailstore::account::QuotaLimits;
 use mailstore::address::Address;
 use mailstore::backend::{BackendServer, DefaultBackends};
 use mailstore::border::Agent;
 use mailstore::domain::DomainError;
 use mailstore::forwarding::TargetChange;
-use mailstore::members::MembersError;
+use mailstore::login::{AppPasswordName, ProtocolSwitch, Protocols};
+use mailstore::members::{MembersError, SentMail};
 use mailstore::ports::{
-    Administration, DeliveryOutcome, ForwardingAdministration, MtaDirectory, SecretChange, SharedAccountAdd,
-    SupportAdministration, TenantAdministration,
+    Administration, DeliveryOutcome, ForwardingAdministration, Mail, MtaDirectory, SecretChange,
+    SharedAccountAdd, SupportAdministration, TenantAdministration,
 };
 use mailstore::sharing::SharingPolicy;
-use mailstore::support::{HistoryQuery, InventoryKind};
+use mailstore::support::{HistoryKind, HistoryQuery, InventoryKind};
+use mailstore::{Refusal, StoreError};
 use simulation::log_in;
 
 use crate::customers::Site;
 use crate::domains::{configure, domain};
 use crate::filtering::deliver_to;
 use crate::sharing_fixture::{ADA, ImapClient, PROXY, TwoUsers, adas};
-use crate::support::{PASSWORD, address, by_address, mail, messages_at_most};
+use crate::slots_fixture::until;
+use crate::support::{PASSWORD, address, by_address, leader_of, mail, messages_at_most};
 use crate::teams::{ANNA, BEN, HOUR, INFO, OUTSIDE, Office, SALES, targets};
 
 pub(crate) const SUPPORT: &str = "support@example.org";
@@ -146,6 +148,7 @@ async fn membership_follows_a_rename_and_never_passes_to_the_next_holder() {
             office.world.add_account(user, PASSWORD).await.expect("an account");
         }
         assert_eq!(senders(router, SUPPORT).await, addresses(&[SUPPORT, berg]));
+        assert_eq!(members_of(router, SUPPORT).await, [format!("{berg} active")], "before the scan");
         let node = &office.world.first_running().node;
         node.purge_due_accounts(router, &router.groups()).await.expect("purged");
         assert_eq!(members_of(router, SUPPORT).await, [format!("{berg} active")]);
@@ -309,4 +312,172 @@ async fn message_that_a_member_moves_to_their_own_account_can_be_restored() {
         assert_eq!(anna.count(&format!("\"Other Users/{SUPPORT}/INBOX\"")).await, "1");
     };
     site.world.with_maintenance(Box::pin(work)).await;
+}
+
+/// Returns the names below `Other Users` that LSUB has, after checking that LIST agrees.
+async fn subscriptions(client: &mut ImapClient) -> Vec<String> {
+    let names = |lines: Vec<String>| -> Vec<String> {
+        let names = lines.iter().filter_map(|line| line.split_once("Other Users/"));
+        names.map(|(_, name)| name.trim_end_matches('"').to_owned()).collect()
+    };
+    let subscribed = names(client.ok("LSUB \"\" *").await);
+    assert_eq!(names(client.ok("LIST (SUBSCRIBED) \"\" *").await), subscribed);
+    subscribed
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_is_subscribed_through_renames_until_they_unsubscribe() {
+    let mut users = TwoUsers::new(1).await;
+    let router = users.world.router();
+    let below =
+        |owner: &str, names: &[&str]| Vec::from_iter(names.iter().map(|name| format!("{owner}/{name}")));
+    // A subscription by name, as the previous release stored it.
+    users.bob.ok(&format!("SUBSCRIBE {}", adas("Work"))).await;
+    change_members(&router, ADA, &[&users.user], &[]).await;
+    let bob = &mut users.bob;
+    let both = below(ADA, &["INBOX", "Work"]);
+    until("the notice arrives", async || {
+        let listed = bob.ok("LSUB \"\" *").await.concat();
+        both.iter().all(|name| listed.contains(name)).then_some(())
+    })
+    .await;
+    for name in subscriptions(bob).await.iter().filter(|name| !both.contains(name)) {
+        bob.ok(&format!("UNSUBSCRIBE \"Other Users/{name}\"")).await;
+    }
+
+    users.ada.ok("CREATE Old").await;
+    assert_eq!(subscriptions(bob).await, below(ADA, &["INBOX", "Old", "Work"]));
+    bob.ok(&format!("UNSUBSCRIBE {}", adas("Old"))).await;
+    users.ada.ok("RENAME Old Older").await;
+    users.ada.ok("RENAME Work Job").await;
+    assert_eq!(subscriptions(bob).await, below(ADA, &["INBOX", "Job"]));
+
+    let help = "help@example.org";
+    router.account_rename(&by_address(ADA), address(help), true).await.expect("renamed");
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    assert_eq!(subscriptions(bob).await, below(help, &["INBOX", "Job"]));
+    assert!(!bob.ok("LIST \"\" *").await.concat().contains(ADA));
+    assert_eq!(bob.count(&adas("Job")).await, "1");
+    bob.ok(&format!("SUBSCRIBE {}", adas("Older"))).await;
+    assert_eq!(subscriptions(bob).await, below(help, &["INBOX", "Job", "Older"]));
+
+    bob.ok("NOTIFY SET (subscribed (MessageNew MessageExpunge))").await;
+    users.ada.append("Job", &[""]).await;
+    bob.wait_for_line(&format!("* STATUS \"Other Users/{help}/Job\""), ")").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn outage_never_hides_the_folders_of_a_member_in_silence() {
+    let mut seed = 0;
+    let (mut users, leader) = loop {
+        seed += 1;
+        assert!(seed < 20, "one node always leads both groups");
+        let users = TwoUsers::new(seed).await;
+        let mut leaders = Vec::new();
+        for user in [ADA, &users.user] {
+            let account = users.world.router().select(&by_address(user)).await.expect("an account");
+            let group = users.world.layout().slots().group_of(account.slot());
+            leaders.push(leader_of(&users.world, group).expect("a leader"));
+        }
+        if leaders[0] != leaders[1] {
+            break (users, leaders.remove(0));
+        }
+    };
+    change_members(&users.world.router(), ADA, &[&users.user], &[]).await;
+    let session = users.world.session(&users.user, PASSWORD).await.expect("a login");
+    until("the notice arrives", async || {
+        session.router.mailbox_tree(&session.caller).await.ok()?.memberships.first().copied()
+    })
+    .await;
+
+    users.world.network.cut(PROXY, &leader);
+    let (own, answer) = users.bob.ask("LSUB \"\" *").await;
+    assert!(answer.starts_with("NO [UNAVAILABLE]") && own.concat().contains("INBOX"), "{own:?} {answer}");
+    users.world.network.heal();
+    until("the account answers", async || {
+        (users.bob.ask("LSUB \"\" *").await.1 == "OK Listed").then_some(())
+    })
+    .await;
+    users.bob.ok(&format!("UNSUBSCRIBE {}", adas("INBOX"))).await;
+    let before = [users.bob.ok("LSUB \"\" *").await, users.bob.ok("LIST \"\" *").await];
+    users.world.network.cut(PROXY, &leader);
+    for (command, before) in ["LSUB", "LIST"].into_iter().zip(before) {
+        let (listed, answer) = users.bob.ask(&format!("{command} \"\" *")).await;
+        assert!(answer.starts_with("OK Listed; some"), "{answer}");
+        assert_eq!(listed, before);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn conversion_cuts_off_nobody_behind_a_target() {
+    let mut office = Office::new().await;
+    let router = office.router.clone();
+    let prepare = async {
+        router.shared_account_add(shared_account(SUPPORT, &[ANNA])).await?;
+        let outside = TargetChange { added: targets(&[OUTSIDE]), ..TargetChange::default() };
+        router.forward_change(&by_address(BEN), outside, Some(true)).await
+    };
+    office.served(Box::pin(prepare)).await.expect("prepared");
+    office.team(INFO, &[ANNA, BEN, SUPPORT]).await.expect("a team");
+    office.served(router.team_convert(&by_address(INFO))).await.expect("converted");
+    let members = office.served(members_of(&router, INFO)).await;
+    assert_eq!(members, [format!("{ANNA} active"), format!("{BEN} active")]);
+    assert_eq!(office.send("A", &[INFO]).await, [DeliveryOutcome::Done]);
+    assert_eq!(office.stored(&[INFO, ANNA, BEN, SUPPORT]).await, [1, 0, 1, 1]);
+    assert_eq!(office.smarthost.recipients(), [OUTSIDE]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn history_names_only_a_member_who_has_sent_as_the_account() {
+    with_support(async |office| {
+        let router = &office.router;
+        change_members(router, SUPPORT, &[], &[BEN]).await;
+        router.alias_add(&by_address(SUPPORT), address(INFO)).await.expect("an alias");
+        for (user, sender) in [(ANNA, INFO), (ANNA, ANNA), (ANNA, OUTSIDE), (BEN, SUPPORT)] {
+            let mail = SentMail { senders: vec![sender.to_owned()], recipients: 2, ..SentMail::default() };
+            router.record_sending(&address(user), &mail).await;
+        }
+        let query = HistoryQuery { kinds: vec![HistoryKind::Sent.into()], ..HistoryQuery::default() };
+        let history = router.account_history(&by_address(SUPPORT), &query).await.expect("a history");
+        let sent = history.items.into_iter().map(|item| (item.actor.expect("an actor").name, item.count));
+        assert_eq!(Vec::from_iter(sent), [(ANNA.to_owned(), 2)]);
+        let item = until("the notice arrives", async || {
+            router.account_inventory(&by_address(ANNA)).await.ok()?.items.pop()
+        })
+        .await;
+        assert_eq!((item.kind(), item.targets), (InventoryKind::Membership, vec![SUPPORT.to_owned()]));
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn leaver_keeps_no_way_into_their_converted_account() {
+    with_support(async |office| {
+        let router = &office.router;
+        let ben = by_address(BEN);
+        let phone = || AppPasswordName::parse("phone").expect("a name");
+        let app_password = router.app_password_add(&ben, phone(), Protocols::ALL).await.expect("added");
+        let outside = TargetChange { added: targets(&[OUTSIDE]), ..TargetChange::default() };
+        router.forward_change(&ben, outside, Some(true)).await.expect("a forward");
+        let session = office.world.session(BEN, PASSWORD).await.expect("a login");
+        assert_eq!(router.account_convert(&ben, Vec::new()).await, Err(Refusal::MemberNeeded.into()));
+
+        let ended = router.account_convert(&ben, addresses(&[ANNA])).await.expect("converted");
+        let kinds = Vec::from_iter(ended.items.iter().map(mailstore::support::InventoryItem::kind));
+        assert_eq!(kinds, [InventoryKind::AppPassword, InventoryKind::Forward]);
+        assert!(router.account_show(&ben).await.expect("an account").account.is_shared());
+        assert_eq!(senders(router, BEN).await, addresses(&[BEN, ANNA]));
+        assert!(session.router.mailbox_tree(&session.caller).await.is_err());
+        for password in [PASSWORD, app_password.as_str()] {
+            assert!(log_in(router, BEN, password).await.expect("a response").is_err());
+        }
+
+        let refused = Err(Refusal::SharedAccount.into());
+        let off = ProtocolSwitch { on: Protocols::NONE, off: Protocols::ALL };
+        assert_eq!(router.app_password_add(&ben, phone(), Protocols::ALL).await.map(drop), refused);
+        assert_eq!(router.account_switch_protocols(&ben, off).await, refused);
+        assert_eq!(router.account_set_sending_limit(&ben, Some(5)).await, refused);
+        assert_eq!(router.account_set_sending_limit(&ben, None).await, Ok(()));
+    })
+    .await;
 }

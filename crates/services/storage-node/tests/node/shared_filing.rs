@@ -121,6 +121,16 @@ async fn fileinto_follows_the_rights_of_the_recipient() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn fileinto_reaches_an_account_under_an_alias() {
+    let mut fixture = Fixture::new().await;
+    fixture.grant("lp").await;
+    let router = fixture.world.router();
+    let added = router.alias_add(&by_address(ADA), address("former@example.org")).await;
+    added.expect("an alias");
+    assert_eq!(fixture.deliver("fileinto \"Other Users/former@example.org/Team\";").await, (0, 1));
+}
+
+#[tokio::test(start_paused = true)]
 async fn create_never_hides_a_shared_mailbox() {
     let mut fixture = Fixture::new().await;
     fixture.grant("lrswip").await;

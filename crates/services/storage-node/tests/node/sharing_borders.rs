@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use mailstore::ports::{AclChange, Administration, TenantAdministration};
+use mailstore::ports::{AclChange, Administration, SupportAdministration, TenantAdministration};
 use mailstore::rights::Rights;
 use mailstore::sharing::SharingPolicy;
 use simulation::{World, WorldOptions};
@@ -223,7 +223,34 @@ async fn administrator_changes_rights_also_of_a_renamed_grantee() {
     router.acl_set(&ada, change("lr", None)).await.expect("granted");
     assert!(lists(&mut site.bob, "Work").await);
     router.account_rename(&by_address(BOB), address("robert@example.org"), false).await.expect("renamed");
-    router.acl_set(&ada, change("", Some(Rights::NONE))).await.expect("deleted");
+    let listed = router.acl_list(&ada).await.expect("a list").remove(0).to;
+    assert_eq!(listed, Some(address("robert@example.org")));
+    router.acl_set(&ada, AclChange { to: listed, ..change("", Some(Rights::NONE)) }).await.expect("deleted");
     assert_eq!(router.acl_list(&ada).await, Ok(Vec::new()));
     assert!(!lists(&mut site.bob, ADA).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn next_holder_of_an_address_gets_an_entry_of_their_own() {
+    let mut site = Tenants::new(3, SharingPolicy::Domain).await;
+    let router = site.world.router();
+    let robert = "robert@example.org";
+    let acl = |entries: &str| [format!("* ACL Work {ADA} lrswipkxteacd{entries}")];
+    site.ada.ok(&format!("SETACL Work {BOB} lr")).await;
+    router.account_rename(&by_address(BOB), address(robert), false).await.expect("renamed");
+    site.world.add_account(BOB, PASSWORD).await.expect("an account");
+    site.ada.ok(&format!("SETACL Work {BOB} lrs")).await;
+    assert_eq!(site.ada.ok("GETACL Work").await, acl(&format!(" {robert} lr {BOB} lrs")));
+    let inventory = router.account_inventory(&by_address(ADA)).await.expect("an inventory");
+    assert_eq!(Vec::from_iter(inventory.items.iter().map(|item| item.targets.concat())), [robert, BOB]);
+    let mut next = ImapClient::log_in(&site.world, BOB).await;
+    assert!(can_read(&mut site.bob, &adas("Work")).await && can_read(&mut next, &adas("Work")).await);
+
+    site.ada.ok(&format!("DELETEACL Work {BOB}")).await;
+    assert_eq!(site.ada.ok("GETACL Work").await, acl(&format!(" {robert} lr")));
+    // His address beyond the border is not shown, and the one that is shown removes his entry.
+    router.account_rename(&by_address(robert), address("robert@example.net"), false).await.expect("renamed");
+    assert_eq!(site.ada.ok("GETACL Work").await, acl(&format!(" {BOB} lr")));
+    site.ada.ok(&format!("DELETEACL Work {BOB}")).await;
+    assert_eq!(site.ada.ok("GETACL Work").await, acl(""));
 }

@@ -252,3 +252,46 @@ fn acl_entries_per_mailbox_are_bounded() {
     assert_eq!(fixture.grant("INBOX", to(ADA), "l"), Err(Rejection::TooManyGrants));
     assert_eq!(fixture.grant("Nowhere", to(ADA), "l"), Err(Rejection::NoSuchMailbox));
 }
+
+#[test]
+fn only_old_entries_drop_the_grant_of_a_former_holder() {
+    for (keeps_former_holders, left) in [(false, ""), (true, "lr")] {
+        let mut fixture = Fixture::new();
+        fixture.policy = Some(mailstore::policy::EntryPolicy { keeps_former_holders, ..Default::default() });
+        fixture.grant("INBOX", by(ADA, "ada"), "lr").expect("granted");
+        fixture.grant("INBOX", by(BOB, "ada"), "l").expect("granted");
+        assert_eq!(fixture.rights(ADA, "INBOX"), Some(rights(left)));
+        assert_eq!(fixture.rights(BOB, "INBOX"), Some(rights("l")));
+    }
+}
+
+#[test]
+fn unsubscriptions_last_as_long_as_the_membership() {
+    let mut fixture = Fixture::new();
+    let mailbox = mailstore::ids::MailboxId(7);
+    let unsubscribe =
+        mailstore::members::MembersCommand::Subscribe { account: ADA, mailbox, subscribed: false };
+    let unsubscribe = Command::Account(AccountCommand::Members(unsubscribe));
+    let notice = |number, member_of: Option<&str>| {
+        let member_of = member_of.and_then(Address::parse);
+        let notice = SharingNotice { account: ADA, number: TransferNumber(number), shares: true, member_of };
+        Command::Transfer(TransferCommand::RecordSharing(notice))
+    };
+    let steps = [
+        (notice(1, None), true, 0),
+        (unsubscribe.clone(), false, 0),
+        (notice(2, Some("ada")), true, 0),
+        (unsubscribe.clone(), true, 1),
+        (unsubscribe, true, 1),
+        (notice(3, Some("renamed")), true, 1),
+        (notice(4, None), true, 0),
+    ];
+    for (step, (command, is_accepted, count)) in steps.into_iter().enumerate() {
+        assert_eq!(fixture.run(command).is_ok(), is_accepted, "step {step}");
+        assert_eq!(
+            read::mailbox_tree(&fixture.rows).expect("intact rows").unsubscribed.len(),
+            count,
+            "step {step}"
+        );
+    }
+}

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use mailstore::ports::{Administration, TenantAdministration};
+use mailstore::ports::{Administration, SupportAdministration, TenantAdministration};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::{Site, User, text};
 use mailstore::sharing::SharingPolicy;
+use mailstore::support::{HistoryKind, HistoryQuery};
 
 use crate::domains::configure;
 use crate::members::{SUPPORT, change_members, shared_account};
@@ -76,4 +77,36 @@ async fn member_has_the_folders_and_an_identity_until_they_leave() {
     sleep(SETTLED).await;
     assert_eq!(user.identities().await.len(), 1);
     assert_eq!(site.smarthost.recipients(), ["ada@example.net"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_is_subscribed_and_the_history_names_who_has_sent() {
+    let mut site = Site::new(1).await;
+    let router = site.world.router();
+    let user = &mut site.user;
+    let id = router.shared_account_add(shared_account(SUPPORT, &[DEMO])).await.expect("an account");
+    sleep(SETTLED).await;
+    let account = format!("A{id}");
+    let create = json!({ "a": { "name": "Open" }, "b": { "name": "Old", "isSubscribed": false } });
+    let set = user.ok("Mailbox/set", json!({ "accountId": account, "create": create })).await;
+    let update = json!({
+        text(&set["created"]["a"]["id"]): { "name": "Done" },
+        text(&set["created"]["b"]["id"]): { "name": "Older" },
+    });
+    user.ok("Mailbox/set", json!({ "accountId": account, "update": update })).await;
+    let mailboxes = user.ok("Mailbox/get", json!({ "accountId": account })).await;
+    let mailboxes = mailboxes["list"].as_array().expect("a list");
+    let unsubscribed = mailboxes.iter().filter(|mailbox| mailbox["isSubscribed"] != true);
+    assert_eq!(Vec::from_iter(unsubscribed.map(|mailbox| text(&mailbox["name"]))), ["Older"]);
+
+    for identity in user.identities().await {
+        assert_eq!(user.answer(&identity).await, Value::Null);
+    }
+    let query = HistoryQuery { kinds: vec![HistoryKind::Sent.into()], ..HistoryQuery::default() };
+    let history = router.account_history(&by_address(SUPPORT), &query).await.expect("a history");
+    let sent = history
+        .items
+        .into_iter()
+        .map(|item| json!([item.actor.map(|actor| actor.name), item.recipient, item.count]));
+    assert_eq!(Vec::from_iter(sent), [json!([DEMO, "ada@example.net", 1])]);
 }

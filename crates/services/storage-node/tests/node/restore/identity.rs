@@ -124,6 +124,23 @@ async fn rights_follow_the_grantee_and_not_its_address() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn grants_to_two_holders_of_an_address_both_return() {
+    let old = Site::new().await;
+    old.add(DEMO, &[]).await;
+    let first = old.add(BOSS, &[]).await;
+    old.session(DEMO).await.mailbox(grant(inbox(), first, BOSS)).await.expect("granted");
+    rename(&old, BOSS, OTHER).await;
+    let second = old.add(BOSS, &[]).await;
+    old.session(DEMO).await.mailbox(grant(inbox(), second, BOSS)).await.expect("granted");
+    let site = old.replace().await;
+    site.stored_by(all_accounts()).await;
+    let session = site.session(DEMO).await;
+    let access = session.router.acl(&session.caller, &inbox()).await.expect("an ACL");
+    let grantees = access.mailboxes[0].grants.iter().filter_map(|grant| grant.to.address());
+    assert_eq!(Vec::from_iter(grantees), [address(OTHER), address(BOSS)]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn address_that_is_not_saved_names_its_former_owner_or_its_account() {
     let site = Site::new().await;
     site.back_up().await;
