@@ -178,6 +178,24 @@ def test_domain_is_added_once_and_removed_while_empty(visitor: Visitor, server: 
     assert server.request(server.site_token, "GET", f"/domains/bücher.{domain}").status_code == 404
 
 
+def test_address_that_hosts_its_domain_is_pointed_out(visitor: Visitor, server: Server, domain: str, anna: str) -> None:
+    def hosted(path: str, body: dict[str, object]) -> str | None:
+        response = server.request(server.site_token, "POST", path, body)
+        assert response.ok, response.text
+        return response.headers.get("Facteur-Hosted-Domain")
+
+    assert hosted("/accounts", {"address": f"ben@a.{domain}", "password": "correct horse"}) == f"a.{domain}"
+    assert hosted("/teams", {"address": f"info@a.{domain}", "targets": [anna]}) is None
+    assert hosted("/teams", {"address": f"info@b.{domain}", "targets": [anna]}) == f"b.{domain}"
+    assert hosted(f"/accounts/ben@a.{domain}/rename", {"address": f"ben@c.{domain}"}) == f"c.{domain}"
+
+    server.call("PUT", f"/accounts/{anna}/aliases/anna@d.{domain}")
+    visitor.log_in_staff(server.site_token, f"/domains/d.{domain}")
+    visitor.press("Add account")
+    visitor.answer("Add", {"Address": "cleo"})
+    expect(visitor.page.locator("#side-effect")).to_contain_text(f"d.{domain} is now a hosted domain")
+
+
 def test_campaign_is_found_by_its_pasted_sender(visitor: Visitor, server: Server) -> None:
     visitor.log_in_staff(server.site_token, "/remove-mail")
     visitor.count({"Sender": "IT Support <support@mail-check.example>"})

@@ -338,6 +338,9 @@ mod tests {
         assert!(knows("ann").await.is_err(), "UTF-16");
         std::fs::write(&path, "").expect("written");
         assert!(knows("ann").await.is_err(), "an interrupted rewrite");
+        std::fs::File::create(&path).and_then(|file| file.set_len(FILE_BYTES_MAX + 1)).expect("written");
+        let refused = knows("ann").await.expect_err("too large");
+        assert!(log_lines::with_causes(&refused).contains("larger than the limit"), "{refused}");
         std::fs::remove_file(&path).expect("removed");
         assert!(knows("ann").await.is_err(), "a missing file is an error, not an unknown user");
     }

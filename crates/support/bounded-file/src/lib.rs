@@ -1,4 +1,8 @@
 //! Reads an input that must fit in memory, and refuses a larger one before holding it.
+//!
+//! This crate neither decodes nor parses what it has read.
+//!
+//! Start reading at [`read`].
 #![deny(missing_docs)]
 
 use std::fs::File;
