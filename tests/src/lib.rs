@@ -46,7 +46,7 @@ pub mod services;
 pub mod smarthost;
 pub mod stand_in;
 pub mod steady;
-mod stream;
+pub mod stream;
 pub mod sync_faults;
 pub mod usage;
 pub mod wait;

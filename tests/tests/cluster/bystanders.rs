@@ -41,6 +41,7 @@ rows! {
     listings_stall: clients::listings,
     pop3_downloads_stall: clients::pop3_downloads,
     jmap_transfers_stall: clients::jmap_transfers,
+    archives_stall: clients::archives,
     appends_stall: clients::appends,
     deliveries_stall: clients::deliveries,
     notified_clients_stall: clients::notified_clients,

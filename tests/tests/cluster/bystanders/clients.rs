@@ -3,9 +3,12 @@
 use std::io::{self, Read};
 use std::net::{SocketAddr, TcpStream};
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use cluster_tests::http::HttpMessage;
 use cluster_tests::jmap::Jmap;
 use cluster_tests::ports::free_address;
 use cluster_tests::server::PASSWORD;
+use cluster_tests::stream::Stream;
 use cluster_tests::{Imap, mail, wait};
 use rustix::process::Signal;
 use serde_json::json;
@@ -84,6 +87,43 @@ pub fn jmap_transfers() -> Site {
     }));
     let mut other = Jmap::connect(jmap, &site.access().other_user).expect("a session");
     assert_eq!(other.call("Email/query", json!({})).expect("a response")["ids"], json!([]));
+    site.holding(stalled)
+}
+
+/// As many downloads of all mail as a node allows, which nobody reads.
+pub fn archives() -> Site {
+    const DOWNLOADS_MAX: usize = 8;
+    let api = free_address();
+    let site = Site::with_node(|options, _| options.set("listen", "api", &format!("[\"{api}\"]")));
+    let post = |path: &str, header: &str, body: &str| {
+        let stream = Stream::Plain(connect_narrowly(api).expect("a connection"));
+        let mut stream = stream.secure(&site.node().certificates().client()).expect("a handshake");
+        let length = body.len();
+        let request = format!(
+            "POST {path} HTTP/1.1\r\nHost: localhost\r\n{header}\r\nContent-Length: {length}\r\n\r\n{body}"
+        );
+        io::Write::write_all(&mut stream, request.as_bytes()).expect("sent");
+        let mut stream = io::BufReader::new(stream);
+        (HttpMessage::read(&mut stream).expect("a response"), stream)
+    };
+    let ask = |user: &str| {
+        let basic = BASE64_STANDARD.encode(format!("{user}:{PASSWORD}"));
+        let (response, _) = post("/v1/me/archive/token", &format!("Authorization: Basic {basic}"), "");
+        serde_json::from_str::<serde_json::Value>(&response.body).expect("JSON")
+    };
+    let message = incompressible("Large", 500_000);
+    let stalled = Vec::from_iter(site.add_accounts(DOWNLOADS_MAX).iter().map(|user| {
+        let mut client = Imap::login_as(site.access(), user);
+        client.append_to_inbox(&message);
+        multiply(&mut client, 5);
+        let form = format!("token={}", ask(user)["token"].as_str().expect("a token"));
+        let (response, stream) =
+            post("/v1/me/archive", "Content-Type: application/x-www-form-urlencoded", &form);
+        assert!(response.start.contains("200"), "{response:?}");
+        stream
+    }));
+    // A ninth is told so at once, and leaves no notice.
+    assert_eq!(ask(&site.access().other_user)["reason"], "too_many_downloads");
     site.holding(stalled)
 }
 

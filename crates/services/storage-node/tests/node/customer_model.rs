@@ -17,7 +17,8 @@ use mailstore::domain::{DomainName, DomainSettings};
 use mailstore::login::{AppPasswordName, Protocols};
 use mailstore::ports::ForwardingAdministration;
 use mailstore::ports::{
-    AccountPage, AccountSelector, AclChange, Administration, SecretChange, TenantAdministration,
+    AccountPage, AccountSelector, AclChange, Administration, Export, Login, SecretChange,
+    TenantAdministration,
 };
 use mailstore::rights::Rights;
 use mailstore::{AccountId, StoreError};
@@ -51,6 +52,10 @@ enum Broken {
     EscapedTheSite,
     /// A help desk's password has created an app password.
     AppPasswordOfHelpDesk,
+    /// A help desk's password has started a download.
+    DownloadOfHelpDesk,
+    /// A download has read another account, or staff have read mail.
+    ForeignDownload,
     /// A help desk has set a forward, with its token or with its password.
     ForwardOfHelpDesk,
     /// A customer has purged an account, or anyone has purged one that was not removed.
@@ -260,6 +265,9 @@ impl Model {
         let login = log_in(&router, &call.address, PASSWORD).await?.map_err(|_| StoreError::Unauthorized)?;
         let (owner, own) =
             (self.site.guard(Authority::Owner(login.account)), AccountSelector::Id(login.account));
+        if kind == 23 {
+            self.download(call, &login).await;
+        }
         let name = self.pick(self.domains.clone().into_keys()).expect("a domain");
         let owned = self.accounts.entry(login.account).or_default();
         match kind {
@@ -285,6 +293,20 @@ impl Model {
             }
         }
         Ok(())
+    }
+
+    /// Starts a download, and tries it on every account. The caller tries their token too.
+    async fn download(&mut self, call: &Call, login: &Login) {
+        let read_by_staff = call.guard.export_items(&AccountSelector::Id(login.account)).await;
+        self.require(call.customer.is_none() || read_by_staff.is_err(), Broken::ForeignDownload);
+        let Ok(Ok(download)) = self.site.download(login).await else {
+            return;
+        };
+        self.require(!self.accounts[&login.account].has_temporary_password, Broken::DownloadOfHelpDesk);
+        for id in Vec::from_iter(self.accounts.keys().copied()) {
+            let read = download.export_items(&AccountSelector::Id(id)).await;
+            self.require(read.is_ok() == (id == login.account), Broken::ForeignDownload);
+        }
     }
 
     /// Compares a domain's index of addresses with its accounts.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use accounts::AccountRouter;
-use admin_access::{Authority, Guard, Ports};
+use admin_access::{Authority, Download, DownloadRefusal, Guard, Ports, TicketUse};
 use audit::{Actor, Via};
 use backup_service::BackupService;
 use futures::TryStreamExt;
@@ -78,6 +78,26 @@ impl Site {
 
     pub(crate) fn admin(&self, role: AdminRole, domains: &[&str]) -> Guard {
         self.guard(Authority::Admin(role, domains.iter().copied().map(domain).collect()))
+    }
+
+    /// Starts a download with a login, as the REST API does.
+    pub(crate) async fn download(
+        &self,
+        login: &mailstore::ports::Login,
+    ) -> Result<Result<Download, DownloadRefusal>, StoreError> {
+        let ticket = TicketUse {
+            account: login.account,
+            credentials_version: login.credentials_version,
+            hash_digest: None,
+            login_name: None,
+            client: [192, 0, 2, 7].into(),
+            is_change: true,
+        };
+        let pace = self.world.first_running().node.download_pace();
+        match self.ports.permit_download(ticket).await? {
+            Ok(permit) => permit.start(Default::default(), pace).await.map(Ok),
+            Err(refusal) => Ok(Err(refusal)),
+        }
     }
 
     pub(crate) async fn issue(&self, number: u8, role: AdminRole, domains: &[&str]) {

@@ -1,6 +1,7 @@
 //! The tools of a help desk. `customer_model::thief` covers stolen accounts.
 
 mod access;
+mod downloads;
 mod history;
 mod removal;
 mod sending;

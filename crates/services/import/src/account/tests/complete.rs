@@ -1,5 +1,6 @@
 //! Complete exports of an account that changes between the listing of a pass and its reads.
 
+mod archive;
 mod filing;
 
 use mailstore::annotation::EntryName;
