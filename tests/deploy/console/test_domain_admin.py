@@ -86,7 +86,7 @@ def test_shared_accounts_are_managed(admin: Visitor, server: Server, domain: str
     admin.open(f"/teams/{team['id']}")
     admin.press("Convert to shared account")
     admin.answer("Convert", about=f"info@{domain}")
-    admin.sees("Sessions")
+    admin.sees("Shared account")
     assert members("info") == [anna]
 
 

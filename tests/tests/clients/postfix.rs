@@ -347,6 +347,10 @@ fn members_share_one_inbox_and_send_as_it() {
         let sent = answer(member);
         assert!(sent.status.success(), "{sent}");
     }
+    let history = server.admin_ok(&["account", "history", support, "--kind", "sent"]);
+    let sent: Vec<_> = history.lines().filter(|line| line.contains(" sent ")).collect();
+    assert_eq!(sent.len(), ACCOUNTS.len(), "{history}");
+    assert!(sent.iter().zip(ACCOUNTS.iter().rev()).all(|(line, member)| line.contains(*member)), "{history}");
     server.admin_ok(&["member", "remove", support, ACCOUNTS[1]]);
     let refused = answer(ACCOUNTS[1]);
     assert!(refused.text().contains("<~* 553 5.7.1"), "{refused}");

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cluster_tests::dovecot::{Dovecot, DovecotOptions};
+use cluster_tests::ports::free_address;
 use cluster_tests::stand_in::Target;
 use cluster_tests::{Imap, Scratch, Server, binary, mail};
 
@@ -45,6 +46,24 @@ fn downloads_nothing_again_after_migration_from_dovecot() {
         .variable("MOVE", the_move)
         .variable("NEW_PORT", new.imaps.port().to_string())
         .variable("NEW_AUTHORITY", &new.certificates.ca)
+        .within(LIMIT)
+        .succeed();
+}
+
+/// docs/operate/members.md.
+#[test]
+fn member_finds_the_shared_folders_here_and_in_roundcube() {
+    let (server, home) = (Server::start(), Scratch::new());
+    let access = server.access();
+    server.admin_ok(&["account", "add", "support@example.org", "--member", &access.user]);
+    let rename = format!(
+        "{:?} account rename support@example.org help@example.org --keep-alias --data-dir {:?}",
+        binary::path(),
+        server.data()
+    );
+    python_script("shared_account.py", access, &home)
+        .variable("RENAME", rename)
+        .variable("WEB_PORT", free_address().port().to_string())
         .within(LIMIT)
         .succeed();
 }

@@ -35,7 +35,7 @@ async function inventoryCard(account) {
   const limit = inventory.recipients_per_hour;
   return card(
     t`Inventory`,
-    may("site") && button(t`Set sending limit`, () => editSendingLimit(account, limit)),
+    may("site") && !account.shared && button(t`Set sending limit`, () => editSendingLimit(account, limit)),
     hint(t`Everything that keeps working after a change of the password.`),
     inventoryList(inventory),
     limit !== null &&
@@ -52,6 +52,7 @@ async function inventoryCard(account) {
 function protocolSwitch(account, protocol) {
   if (!may(["pop3", "submission"].includes(protocol) ? "support" : "provision")) return null;
   const isOn = account.protocols[protocol];
+  if (isOn && account.shared) return null;
   const verb = isOn ? t`Switch off` : t`Switch on`;
   const label = PROTOCOLS[protocol];
   return rowButton(verb, label, () =>
@@ -68,6 +69,8 @@ function protocolSwitch(account, protocol) {
 
 /** @param {Account} account */
 export function protocolsCard(account) {
+  // Nobody logs in to a shared account, but switched-off sending still stops its replies.
+  if (account.shared && account.protocols.submission) return null;
   const list = table(Object.keys(PROTOCOLS), "", (name) => ({
     [t`Protocol`]: [PROTOCOLS[name], name === "managesieve" && aside("ManageSieve")],
     [t`State`]: account.protocols[name] ? t`On` : badge("warning", t`Off`),
@@ -102,8 +105,8 @@ async function sessionsCard(account) {
 /** @param {Account} account */
 export function accessTab(account) {
   return loaded(
-    sessionsCard(account),
-    appPasswordsCard(account),
+    !account.shared && sessionsCard(account),
+    !account.shared && appPasswordsCard(account),
     !isOwner() && membersCard(account),
     may("support") && inventoryCard(account),
   );

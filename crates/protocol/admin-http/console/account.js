@@ -36,6 +36,11 @@ export function accountState({ state }) {
   return badge(state === "active" ? "ok" : "problem", ACCOUNT_STATES[state]);
 }
 
+/** @param {Account} account */
+export function sharedBadge({ shared }) {
+  return shared && box("badge usual", t`Shared account`);
+}
+
 /** @param {Account} account @param {Findings} findings */
 function summaryCard(account, { forward, vacation, folders }) {
   const { usage, quota } = account;
@@ -54,8 +59,8 @@ function summaryCard(account, { forward, vacation, folders }) {
       [t`Aliases`]: account.aliases.join(", "),
       [t`Forwarded to`]: forwardTargets(forward),
       [t`Out-of-office reply`]: vacationSummary(account, vacation, accountPath(account, "settings")),
-      [t`Last login`]: day(account.last_login),
-      [t`Logins from`]: account.networks.join(", ") || t`Any network`,
+      [t`Last login`]: !account.shared && day(account.last_login),
+      [t`Logins from`]: !account.shared && (account.networks.join(", ") || t`Any network`),
       [t`Password`]: passwordElsewhere(account),
       [t`Created`]: day(account.created),
     }),
@@ -67,7 +72,7 @@ function overviewTab(account, findings) {
   return [
     box("columns", summaryCard(account, findings), protocolsCard(account)),
     exitsCard(account),
-    recentLogins(account, findings),
+    !account.shared && recentLogins(account, findings),
   ];
 }
 
@@ -116,7 +121,7 @@ export async function accountScreen(id) {
     // A green badge would read as a verdict.
     titleBar(
       account.address,
-      account.state === "active" ? box("badge usual", ACCOUNT_STATES.active) : accountState(account),
+      [account.state === "active" ? box("badge usual", ACCOUNT_STATES.active) : accountState(account), sharedBadge(account)],
       accountActions(account, findings),
     ),
     ...verdicts(account, findings),

@@ -25,12 +25,13 @@ const INVENTORY_LABELS = {
   identity: t`Sender identity`,
   queued_mail: t`Queued mail`,
   member: t`Member`,
+  membership: t`Member of`,
 };
 
 /** Leaves the user's own words as they are. @param {InventoryItem} item */
 function inventoryDetail({ kind, detail }) {
   if (kind === "app_password") return withProtocolNames(detail);
-  return ["forward", "queued_mail", "member"].includes(kind) ? serverDetail(detail) : detail;
+  return ["forward", "queued_mail", "member", "membership"].includes(kind) ? serverDetail(detail) : detail;
 }
 
 /** @param {Inventory} inventory */
@@ -42,7 +43,9 @@ export function inventoryList({ items, omitted }) {
         item.name,
         folderName(item.mailbox),
         item.count !== null && formatCount(item.count),
-        item.targets.length > 0 && t`to ${item.targets.map(serverDetail).join(", ")}`,
+        item.kind === "membership"
+          ? item.targets[0]
+          : item.targets.length > 0 && t`to ${item.targets.map(serverDetail).join(", ")}`,
       ),
       aside(joined(inventoryDetail(item), item.unknown_targets && t`It may also send to addresses that are not shown.`)),
     ],

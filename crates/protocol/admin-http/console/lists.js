@@ -1,6 +1,6 @@
 // The ordered lists of a domain's accounts, and the export of any list.
 
-import { ACCOUNT_STATES, accountState } from "./account.js";
+import { ACCOUNT_STATES, accountState, sharedBadge } from "./account.js";
 import { bareAddress } from "./addresses.js";
 import { get, getPage, PARTIAL } from "./api.js";
 import { button } from "./dialogs.js";
@@ -90,7 +90,7 @@ function isCutShort(summary, order) {
 export function accountCells(account) {
   return {
     [t`Address`]: link(accountPath(account), account.address),
-    [t`State`]: accountState(account),
+    [t`State`]: [accountState(account), account.shared && " ", sharedBadge(account)],
     [t`Storage`]: gauge(account.usage.storage_bytes, account.quota.storage_bytes, formatSize),
     [t`Last login`]: day(account.last_login),
   };

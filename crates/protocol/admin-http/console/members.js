@@ -98,7 +98,7 @@ export async function membersCard(account) {
 export function convertTeam(team) {
   ask({
     title: t`Convert ${team.address} into a shared account?`,
-    text: t`Its members then work in one mailbox, and get no copies of their own. Those who have no account in its domain still get copies. This cannot be undone.`,
+    text: t`Its members then work in one mailbox, and get no copies of their own. Those who have no account in its domain, or whose mail reaches others, still get copies. This cannot be undone.`,
     verb: t`Convert`,
     isDestructive: true,
     action: async () => setLocation(accountPath(await call("POST", pathOf("teams", team.id, "convert")), "access")),

@@ -17,6 +17,7 @@ import { ACTION, card, table } from "./ui.js";
 /** Says where the password is, unless it is here. @param {Account} account */
 export function passwordElsewhere(account) {
   const inventory = knownInventory(account);
+  if (account.shared) return t`None; its members log in as themselves`;
   if (account.from_source) return t`Held by the site's directory; change it there`;
   if (inventory?.external_password) return t`Held by the old server; change it there`;
   return Boolean(inventory?.no_password) && t`None; the user logs in by other means, such as single sign-on`;

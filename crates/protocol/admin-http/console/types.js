@@ -6,7 +6,7 @@
 /** @typedef {{name: string, role: string, domains: string[], issuer: string?, expires: string}} Token */
 /**
  * @typedef {{id: string, address: string, state: "active" | "suspended" | "removed", suspended_by_domain: boolean,
- *   aliases: string[], quota: Quota, usage: Usage, created: string, last_login: string?, from_source: boolean,
+ *   aliases: string[], quota: Quota, usage: Usage, created: string, last_login: string?, from_source: boolean, shared: boolean,
  *   protocols: Record<string, boolean>, networks: string[], temporary_password: boolean, purge_after: string?,
  *   inventory?: Inventory | Error | null}} Account The screen adds the inventory.
  */
