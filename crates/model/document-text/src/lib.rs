@@ -6,17 +6,18 @@
 //! Extracts are stored. When the text of a document changes, raise `EXTRACT_VERSION` in the crate `search`.
 #![deny(missing_docs)]
 
+mod long_sheets;
 mod microsoft;
 mod open_document;
 mod pdf;
 #[cfg(test)]
 mod tests;
 mod text;
+mod zip_file;
 
 use std::io::{self, ErrorKind, Write};
 
 use office_oxide::DocumentFormat;
-use rawzip::ZipArchive;
 
 use text::Text;
 
@@ -26,7 +27,7 @@ use text::Text;
 ///
 /// # Errors
 /// If text is missing. The kind says why:
-/// - [`ErrorKind::FileTooLarge`]: the text is longer than `bytes_max`.
+/// - [`ErrorKind::FileTooLarge`]: the text is longer than `bytes_max`, or a workbook has too many rows.
 /// - [`ErrorKind::PermissionDenied`]: the document needs a password.
 /// - [`ErrorKind::InvalidData`]: the document, or a part of it, is damaged.
 /// - [`ErrorKind::ResourceBusy`]: no thread could be started, so another attempt may succeed.
@@ -42,28 +43,17 @@ pub fn extract(document: Vec<u8>, bytes_max: usize, output: &mut dyn Write) -> i
 }
 
 fn read_zip(document: Vec<u8>, text: &mut Text<'_>) -> io::Result<()> {
-    match open_xml_format(&document).map_err(damaged)? {
-        Some(format) => microsoft::read(document, format, text),
-        None => open_document::read(&document, text),
+    let parts = zip_file::parts(&document).map_err(damaged)?;
+    let has_part = |start: &str| parts.iter().any(|(name, _)| name.starts_with(start));
+    if has_part("word/document") {
+        microsoft::read(document, DocumentFormat::Docx, text)
+    } else if has_part("ppt/presentation") {
+        microsoft::read(document, DocumentFormat::Pptx, text)
+    } else if has_part("xl/workbook") {
+        microsoft::read_workbook(document, text)
+    } else {
+        open_document::read(&document, text)
     }
-}
-
-/// Returns the format of a ZIP file that is an Office Open XML package (ECMA-376).
-fn open_xml_format(document: &[u8]) -> Result<Option<DocumentFormat>, rawzip::Error> {
-    let archive = ZipArchive::from_slice(document)?;
-    let mut entries = archive.entries();
-    while let Some(entry) = entries.next_entry()? {
-        for (main_part, format) in [
-            ("word/document", DocumentFormat::Docx),
-            ("xl/workbook", DocumentFormat::Xlsx),
-            ("ppt/presentation", DocumentFormat::Pptx),
-        ] {
-            if entry.file_path().as_bytes().starts_with(main_part.as_bytes()) {
-                return Ok(Some(format));
-            }
-        }
-    }
-    Ok(None)
 }
 
 fn damaged(cause: impl std::fmt::Display) -> io::Error {

@@ -10,7 +10,7 @@ use office_oxide::xls::XlsError;
 use office_oxide::{Document, DocumentFormat, OfficeError};
 
 use crate::text::Text;
-use crate::{damaged, locked};
+use crate::{damaged, locked, long_sheets};
 
 /// The stream that each binary format has in its compound file.
 const STREAMS: [(&str, DocumentFormat); 4] = [
@@ -32,6 +32,15 @@ pub(crate) fn read_compound_file(file: Vec<u8>, text: &mut Text<'_>) -> io::Resu
         Some((_, format)) => read(file, format, text),
         None => Ok(()),
     }
+}
+
+pub(crate) fn read_workbook(file: Vec<u8>, text: &mut Text<'_>) -> io::Result<()> {
+    let Some(shortened) = long_sheets::shortened(&file, long_sheets::XML_BYTES_MAX)? else {
+        return read(file, DocumentFormat::Xlsx, text);
+    };
+    drop(file);
+    read(shortened, DocumentFormat::Xlsx, text)?;
+    Err(ErrorKind::FileTooLarge.into())
 }
 
 pub(crate) fn read(file: Vec<u8>, format: DocumentFormat, text: &mut Text<'_>) -> io::Result<()> {

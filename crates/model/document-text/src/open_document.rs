@@ -1,13 +1,12 @@
 //! OpenDocument: ZIP files whose text is in XML parts.
 
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufRead, Read};
 
-use flate2::bufread::DeflateDecoder;
 use quick_xml::escape::resolve_xml_entity;
 use quick_xml::events::Event;
-use rawzip::{CompressionMethod, ZipArchive};
 
 use crate::text::Text;
+use crate::zip_file::open_part;
 use crate::{damaged, locked};
 
 /// The main text comes first, because the limit may cut off the rest. The styles have the headers and footers.
@@ -30,22 +29,6 @@ pub(crate) fn read(document: &[u8], text: &mut Text<'_>) -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-fn open_part(document: &[u8], name: &str) -> Result<Option<Box<dyn BufRead>>, rawzip::Error> {
-    let archive = ZipArchive::from_slice(document)?;
-    let mut entries = archive.entries();
-    while let Some(entry) = entries.next_entry()? {
-        if entry.file_path().as_bytes() != name.as_bytes() {
-            continue;
-        }
-        let stored = io::Cursor::new(archive.get_entry(entry.wayfinder())?.data().to_vec());
-        if entry.compression_method() == CompressionMethod::STORE {
-            return Ok(Some(Box::new(stored)));
-        }
-        return Ok(Some(Box::new(BufReader::new(DeflateDecoder::new(stored)))));
-    }
-    Ok(None)
 }
 
 fn read_part(part: &mut dyn BufRead, text: &mut Text<'_>) -> io::Result<()> {

@@ -119,10 +119,13 @@ fn cells_are_read_as_they_are_shown() {
 #[test]
 fn long_sheet_has_its_first_rows_and_is_reported_as_cut() {
     let mut rows = String::new();
-    for number in 1..=2000 {
+    for number in 1..=3000 {
         write!(rows, "<row><c><v>{number}</v></c></row>").expect("written");
     }
-    assert!(text_of(&xlsx(&rows)).ends_with(" 1999 2000"));
+    assert!(text_of(&xlsx(&rows)).ends_with(" 2999 3000"));
+    let shortened = long_sheets::shortened(&xlsx(&rows), 1).expect("a workbook").expect("too long");
+    let first_rows = text_of(&shortened);
+    assert!(first_rows.contains(" 1999 2000 ") && !first_rows.contains("3000"), "{first_rows}");
     assert_eq!(read(&xlsx(&rows), 11), ("Sheet 1 2 3".to_owned(), Some(ErrorKind::FileTooLarge)));
 }
 
