@@ -55,8 +55,9 @@ site(200, "GET /domains")
 # A refusal passes every check, so an operation is only covered once it has also succeeded.
 paths = site(200, "GET /openapi.json")["paths"]
 declared = {f"{method.upper()} {path}" for path in paths for method in paths[path]}
-# These need a password, an open session, an alias or a removal; other tests cover them.
+# These need a password, a token, an open session, an alias or a removal; other tests cover them.
 unreachable = {
+    "POST /v1/me/archive",
     "POST /v1/me/password",
     "POST /v1/me/secure",
     "POST /v1/accounts/{account}/mail/undo",

@@ -22,7 +22,7 @@ export function basic(user, password) {
 
 /** A login and a count are sent by POST too. @param {string} method @param {string} path @param {object} [body] */
 function changesNothing(method, path, body = {}) {
-  return method === "GET" || /\/(ticket|code)$/.test(path) || (/\/mail\/remove\b/.test(path) && !("expect" in body));
+  return method === "GET" || /\/(ticket|code|token)$/.test(path) || (/\/mail\/remove\b/.test(path) && !("expect" in body));
 }
 
 /** @param {Record<string, string>} headers @param {string} method @param {string} path @param {object} [body] */

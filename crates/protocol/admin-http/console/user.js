@@ -3,6 +3,7 @@
 import { get } from "./api.js";
 import { button } from "./dialogs.js";
 import { element, present } from "./dom.js";
+import { downloadTask } from "./download.js";
 import { formatSize } from "./format.js";
 import { forwardCard, forwardTargets } from "./forward.js";
 import { historyTab } from "./history.js";
@@ -68,6 +69,7 @@ const TASKS = {
     summary: t`See what arrived, was moved or was deleted.`,
     view: historyTab,
   },
+  download: { symbol: "archive", title: t`Download my mail`, summary: t`Keep a copy of all your messages.`, view: downloadTask },
 };
 
 /** @param {Account} account */

@@ -137,8 +137,8 @@ async fn permit(shared: &Shared, claims: &ConsoleClaims, origin: &Origin) -> Res
     };
     shared.check_self_service()?;
     if shared.topology()?.feature_level < FeatureLevel::MAIL_DOWNLOADS {
-        return Err(Problem::unavailable("downloads begin once the cluster's upgrade is finalized")
-            .because("download_not_yet"));
+        let detail = "downloads are offered once the site's upgrade is finalized";
+        return Err(Problem::new(StatusCode::CONFLICT, "not_offered", detail).because("download_not_yet"));
     }
     let ticket = TicketUse {
         account,

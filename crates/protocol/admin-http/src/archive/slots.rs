@@ -44,21 +44,21 @@ impl DownloadSlots {
     }
 
     fn admit(&self, running: &Running, account: AccountId, bytes: u64) -> Result<(), Problem> {
-        let limit = |detail| Problem::new(StatusCode::CONFLICT, "limit_reached", detail);
         if running.contains_key(&account) {
-            return Err(limit("a download of this account is running").because("download_running"));
+            return Err(
+                Problem::throttled("a download of this account is running").because("download_running")
+            );
         }
         if bytes > self.bytes_max {
             tracing::warn!(%account, bytes, bytes_max = self.bytes_max, "refused a download that exceeds its share of `server.memory_budget_bytes`; use `facteur export --to zip:FILE`");
-            return Err(limit(
-                "this account has too many messages for a download; ask your provider for an export",
-            )
-            .because("download_too_large"));
+            let detail = "this account has too many messages for a download";
+            return Err(
+                Problem::new(StatusCode::CONFLICT, "limit_reached", detail).because("download_too_large")
+            );
         }
         if running.len() >= DOWNLOADS_MAX || running.values().sum::<u64>() + bytes > self.bytes_max {
             tracing::info!(%account, running = running.len(), "refused a download until others have ended");
-            return Err(Problem::throttled("too many downloads are running; try again later")
-                .because("too_many_downloads"));
+            return Err(Problem::throttled("too many downloads are running").because("too_many_downloads"));
         }
         Ok(())
     }

@@ -338,6 +338,7 @@ pub(super) const DISK_JOB: Label = Label {
     values: Values::Listed(&[
         "backup",
         "compaction",
+        "download",
         "expiry",
         "indexing",
         "leader_scan",

@@ -50,7 +50,7 @@ section! {
         /// Maximum number of entries in the login cache, at about 128 bytes each. "auto" is a share of
         /// `server.memory_budget_bytes`.
         login_cache_entries_max: Auto<u32> = "auto" in "1" to "10000000";
-        /// Whether users may change their own password and manage their app passwords at `listen.api`.
+        /// Whether users may manage their own accounts and download their mail at `listen.api`.
         self_service: bool = "true";
         /// Master users: accounts that may log in to any other account with their own password, for webmail and
         /// migrations. They send the other account's name as the authorization identity (RFC 4616). Must match on all
