@@ -57,7 +57,7 @@ fn member_finds_the_shared_folders_here_and_in_roundcube() {
     let access = server.access();
     server.admin_ok(&["account", "add", "support@example.org", "--member", &access.user]);
     let rename = format!(
-        "{:?} account rename support@example.org help@example.org --keep-alias --data-dir {:?}",
+        "{:?} account rename support@example.org help@example.org --data-dir {:?}",
         binary::path(),
         server.data()
     );

@@ -179,7 +179,8 @@ impl AccountHandle {
     /// Changes the subscription to a mailbox of an account that has this one as a member.
     pub(crate) async fn subscribe_as_member(
         self: &Arc<Self>,
-        (account, mailbox): (AccountId, MailboxId),
+        account: AccountId,
+        mailbox: MailboxId,
         subscribed: bool,
     ) -> Result<(), StoreError> {
         let command = AccountCommand::Members(MembersCommand::Subscribe { account, mailbox, subscribed });

@@ -22,7 +22,7 @@ pub(super) async fn subscribe(
     match as_member(connection, mailbox, &name).await? {
         // This needs no new log entry, so it works before an upgrade is finalized.
         Some((_, is_subscribed)) if is_subscribed == subscribed => {}
-        Some((key, _)) => own.subscribe_as_member(key, subscribed).await?,
+        Some(((account, mailbox), _)) => own.subscribe_as_member(account, mailbox, subscribed).await?,
         None => {
             own.change_mailboxes(MailboxCommand::Subscribe { name: name.clone(), subscribed }).await?;
         }

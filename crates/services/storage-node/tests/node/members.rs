@@ -353,8 +353,8 @@ async fn member_is_subscribed_through_renames_until_they_unsubscribe() {
     assert_eq!(subscriptions(bob).await, below(ADA, &["INBOX", "Job"]));
 
     let help = "help@example.org";
-    router.account_rename(&by_address(ADA), address(help), true).await.expect("renamed");
-    tokio::time::sleep(Duration::from_secs(10)).await;
+    router.account_rename(&by_address(ADA), address(help), false).await.expect("renamed");
+    router.alias_add(&by_address(help), address(ADA)).await.expect("an alias");
     assert_eq!(subscriptions(bob).await, below(help, &["INBOX", "Job"]));
     assert!(!bob.ok("LIST \"\" *").await.concat().contains(ADA));
     assert_eq!(bob.count(&adas("Job")).await, "1");
