@@ -330,8 +330,8 @@ SEARCHES = Row(
         ),
         Panel(
             "Attachments read",
-            "Documents per second, with `storage.attachment_search`. `unreadable`: damaged, encrypted or beyond a "
-            "limit, so searches skip its text. `interrupted`: the extractor failed, and so did the search.",
+            "Documents per second, with `storage.attachment_search`. Searches miss text unless the outcome is "
+            "`extracted` or `empty`. `interrupted`: the extractor failed, and so did the search.",
             (
                 Query(
                     "sum by (outcome) "
