@@ -89,7 +89,7 @@ pub enum Command {
     /// Import accounts from IMAP, Maildir or mbox, preserving UIDs; rerun to sync changes
     #[command(after_help = examples::IMPORT)]
     Import(Box<ImportArguments>),
-    /// Export accounts to Maildir, mbox or an IMAP server
+    /// Export accounts to a ZIP file, Maildir, mbox or an IMAP server
     #[command(after_help = examples::EXPORT)]
     Export(Box<ExportArguments>),
     /// Check that the cluster needs no storage node beyond these; the Helm chart runs this before a change

@@ -5,45 +5,17 @@ import imaplib
 import re
 import ssl
 import subprocess
-from collections.abc import Iterator
 from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-from monitoring.demo import wait_until
 from playwright.sync_api import expect
 
-from .server import PASSWORD, ROOT, Server, free_port
+from .server import PASSWORD, Server
 from .visitor import Visitor
 
 PASSWORD_FIELDS = ("Current password", "New password", "Repeat the new password")
-
-
-@pytest.fixture
-def proxy(server: Server, tmp_path: Path) -> Iterator[str]:
-    """The address of nginx, with the manual's configuration."""
-    address = f"127.0.0.1:{free_port()}"
-    (recipe,) = re.findall(r"```nginx\n(.*?)```", (ROOT / "docs/operate/console.md").read_text(), re.S)
-    replacements = {
-        "listen 443": f"listen {address}",
-        "https://storage-1.example.org:8443": server.origin,
-        "/etc/nginx/tls/account": f"{server.directory}/tls/server",
-        "/etc/ssl/certs/ca-certificates.crt": server.trusted,
-        "mail.example.org": "localhost",
-    }
-    for example, actual in replacements.items():
-        assert example in recipe
-        recipe = recipe.replace(example, actual)
-    paths = "".join(f"{name}_temp_path {name};" for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-    config = f"daemon off; master_process off; pid pid; events {{}} http {{ access_log off; {paths} {recipe} }}"
-    (tmp_path / "nginx.conf").write_text(config)
-    with subprocess.Popen(["/usr/sbin/nginx", "-p", tmp_path, "-c", "nginx.conf", "-e", "stderr"]) as process:
-        try:
-            wait_until((tmp_path / "pid").exists, 30, "nginx listens")
-            yield address
-        finally:
-            process.kill()
 
 
 def test_proxy_publishes_nothing_for_staff(server: Server, proxy: str) -> None:

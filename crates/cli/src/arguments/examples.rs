@@ -62,6 +62,7 @@ Examples:
 pub const EXPORT: &str = "\
 Examples:
   facteur export anna@example.org --to maildir:/backup/anna
-  facteur export anna@example.org --to maildir:/srv/orders/17 --complete
+  facteur export anna@example.org --to zip:anna.zip
+  facteur export anna@example.org --to zip:- --complete > order-17.zip
   facteur export --all --to mbox:/backup/%u
   facteur export anna@example.org --to imaps://old.example.org --only-new";
