@@ -81,16 +81,6 @@ impl Origin {
     pub async fn keep_open(&self) -> OwnedRwLockReadGuard<()> {
         Arc::clone(&self.long_response).read_owned().await
     }
-
-    /// Waits until the connection's last request has had its time.
-    async fn last_request_over(&self, time_max: Duration) {
-        sleep(time_max).await;
-        if self.long_response.try_write().is_err() {
-            drop(self.long_response.write().await);
-            // The end of the response is still on its way.
-            sleep(time_max).await;
-        }
-    }
 }
 
 /// Serves one set of routes. Cheap to clone.
@@ -179,7 +169,7 @@ impl HttpServer {
                 served.as_mut().graceful_shutdown();
                 tokio::select! {
                     ended = &mut served => Some(ended),
-                    () = connection.origin.last_request_over(options.last_request_max) => None,
+                    () = last_request_over(&connection.origin.long_response, options.last_request_max) => None,
                 }
             }
         };
@@ -239,4 +229,34 @@ async fn respond(State(connection): State<Arc<Connection>>, request: Request, ne
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }
     response
+}
+
+/// Waits until a connection's last request has had its time, which begins again after a long response.
+async fn last_request_over(long_response: &RwLock<()>, time_max: Duration) {
+    sleep(time_max).await;
+    if long_response.try_write().is_err() {
+        drop(long_response.write().await);
+        // The end of the response is still on its way.
+        sleep(time_max).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn long_response_postpones_the_end_of_its_connection() {
+        for (held_minutes, expected_minutes) in [(1, 5), (60, 65)] {
+            let long_response = RwLock::new(());
+            let held = long_response.read().await;
+            let began = Instant::now();
+            let respond = async move {
+                sleep(Duration::from_mins(held_minutes)).await;
+                drop(held);
+            };
+            tokio::join!(respond, last_request_over(&long_response, Duration::from_mins(5)));
+            assert_eq!(began.elapsed().as_secs() / 60, expected_minutes);
+        }
+    }
 }

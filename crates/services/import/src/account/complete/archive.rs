@@ -170,7 +170,8 @@ impl ArchiveWriter {
 
         description.extend(record::sections(&self.catalog, &self.report));
         description.insert("script_files".to_owned(), scripts);
-        let (deleted, queued) = (self.deleted.len(), self.queued.len());
+        let deleted = self.deleted.len();
+        let queued = self.queued.len();
         match self.scope {
             ArchiveScope::Mail => {
                 description.remove("rights");
