@@ -92,6 +92,7 @@ def test_earlier_sign_on_is_repeated_before_a_lasting_change(visitor: Visitor, s
         ("PATCH", "forward", {"add": ["thief@example.net"]}, 403),
         ("PATCH", "forward", {"remove": ["thief@example.net"]}, 204),
         ("PUT", "vacation", {"text": "Away."}, 204),
+        ("POST", "archive/token", None, 403),
     ):
         assert server.with_ticket(visitor.ticket(), method, f"/me/{path}", body).status_code == expected
     visitor.press("Add app password")
