@@ -88,7 +88,7 @@ def test_phone_can_search_and_navigate_offline(repository: Path, tmp_path: Path)
         page.wait_for_url(re.compile("runbooks/QuorumAtRisk"))
 
         page.locator("#mdbook-sidebar-toggle").click()
-        page.locator("#mdbook-sidebar").get_by_role("link", name="Going to production").click()
-        expect(page.locator("main h1")).to_have_text("Going to production", timeout=30_000)
+        page.locator("#mdbook-sidebar").get_by_role("link", name="Setting up a cluster").click()
+        expect(page.locator("main h1")).to_have_text("Setting up a cluster", timeout=30_000)
     assert [url for url in requests if not url.startswith(tmp_path.as_uri())] == []
     assert errors == []
