@@ -92,7 +92,7 @@ fn export_stops_above_the_reserve_of_a_small_disk_and_continues_later() {
     assert!(export().status.success());
     let mut client = Imap::login(server.access());
     for name in ["A", "B", "C", "D", "E", "F"] {
-        client.ok(&format!("CREATE {name}"));
+        client.ok(format!("CREATE {name}"));
         client.append_all(name, &[mail::large_message(name, 2 << 20)]);
     }
     // An export keeps a quarter more than the reserve free.
