@@ -7,6 +7,11 @@ use settings::Settings;
 use sieve::{Extension, Extensions, Options, RunOptions, VacationSender};
 use storage_node::{ScannerHeaders, SieveOptions, SiteScripts};
 
+use super::memory::MemoryBudget;
+
+/// Compiled scripts may take one part in this many of the memory budget.
+const CACHE_SHARES: usize = 32;
+
 /// Returns the compiler options for user scripts.
 pub fn language(settings: &Settings) -> Options {
     let disabled = settings.sieve.disabled_extensions.iter();
@@ -34,6 +39,7 @@ pub fn filter(settings: &Settings, host: &str) -> SieveOptions {
     let count = |number: u32| usize::try_from(number).unwrap_or(usize::MAX);
     SieveOptions {
         language: language(settings),
+        cache_bytes: MemoryBudget::of(settings).bytes.as_usize() / CACHE_SHARES,
         run: RunOptions {
             steps_max: sieve.steps_max,
             includes_max: count(sieve.includes_max),

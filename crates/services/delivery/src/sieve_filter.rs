@@ -79,6 +79,8 @@ const WITHHELD: &str = "The script was skipped: somebody else may have written i
 pub struct SieveOptions {
     /// Compile options for users' scripts.
     pub language: Options,
+    /// The memory for compiled scripts of users.
+    pub cache_bytes: usize,
     /// Runtime limits for the scripts of one message.
     pub run: RunOptions,
     /// The header fields that upstream spam and virus scanners add.
@@ -132,7 +134,7 @@ impl SieveFilter {
     #[must_use]
     pub fn new(options: SieveOptions, site: Arc<SiteScripts>) -> Self {
         Self {
-            compiled: Arc::new(CompiledScripts::new(options.language.clone())),
+            compiled: Arc::new(CompiledScripts::new(options.language.clone(), options.cache_bytes)),
             options,
             site,
             budget: Semaphore::new(IN_FLIGHT_KIB_MAX as usize),

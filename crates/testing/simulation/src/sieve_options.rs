@@ -12,6 +12,7 @@ use storage_node::{DeliveryFilter, ScannerHeaders, SieveFilter, SieveOptions, Si
 pub fn sieve_options() -> SieveOptions {
     SieveOptions {
         language: Options { extensions: Extensions::all(), ..Options::default() },
+        cache_bytes: 1 << 20,
         run: RunOptions::default(),
         scanner_headers: ScannerHeaders {
             spam_header: "X-Spam-Status".to_owned(),

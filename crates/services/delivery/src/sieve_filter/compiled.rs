@@ -1,18 +1,15 @@
 //! Cache of recently compiled user scripts.
 
-use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use lru::LruCache;
 use parking_lot::Mutex;
 use sieve::{CompileErrors, Options, Script};
 
-/// Maximum number of cached scripts.
-const SCRIPTS_MAX: NonZeroUsize = NonZeroUsize::new(512).expect("not zero");
-/// Larger scripts are not cached, so that a few users cannot take all the memory.
-const SCRIPT_BYTES_MAX: usize = 64 * 1024;
-/// Nor are scripts with larger regular expressions: a few characters can compile to megabytes.
-const REGEX_BYTES_MAX: usize = 512 * 1024;
+/// The memory of an entry with an empty script.
+const ENTRY_BYTES: usize = 1024;
+/// The memory of a compiled script for each byte of its source, apart from regular expressions.
+const BYTES_PER_SOURCE_BYTE: usize = 8;
 
 /// The result of compiling a script.
 pub(super) type CompileResult = Result<Arc<Script>, CompileErrors>;
@@ -20,29 +17,54 @@ pub(super) type CompileResult = Result<Arc<Script>, CompileErrors>;
 /// Caches compile results, including errors, by the hash of the source.
 pub(super) struct CompiledScripts {
     options: Options,
-    cache: Mutex<LruCache<blake3::Hash, CompileResult>>,
+    bytes_max: usize,
+    cache: Mutex<Cache>,
+}
+
+struct Cache {
+    entries: LruCache<blake3::Hash, Entry>,
+    /// The sum over the entries.
+    bytes: usize,
+}
+
+struct Entry {
+    result: CompileResult,
+    bytes: usize,
 }
 
 impl CompiledScripts {
-    pub(super) fn new(options: Options) -> Self {
-        Self { options, cache: Mutex::new(LruCache::new(SCRIPTS_MAX)) }
+    pub(super) fn new(options: Options, bytes_max: usize) -> Self {
+        Self { options, bytes_max, cache: Mutex::new(Cache { entries: LruCache::unbounded(), bytes: 0 }) }
     }
 
     /// Returns the cached compile result of a script.
     pub(super) fn find(&self, source: &[u8]) -> Option<CompileResult> {
         let name = blake3::hash(source);
-        self.cache.lock().get(&name).cloned()
+        self.cache.lock().entries.get(&name).map(|entry| entry.result.clone())
     }
 
-    /// Compiles a script and caches the result. The time grows with its size.
+    /// Compiles a script, and caches the result if it fits. The time grows with its size.
     pub(super) fn check(&self, source: &[u8]) -> CompileResult {
-        let checked = Script::compile(source, &self.options).map(Arc::new);
-        let regex_bytes = checked.as_ref().map_or(0, |script| script.regex_bytes());
-        if source.len() <= SCRIPT_BYTES_MAX && regex_bytes <= REGEX_BYTES_MAX {
-            let name = blake3::hash(source);
-            self.cache.lock().put(name, checked.clone());
+        let result = Script::compile(source, &self.options).map(Arc::new);
+        let regex_bytes = result.as_ref().map_or(0, |script| script.regex_bytes());
+        let bytes = ENTRY_BYTES + source.len() * BYTES_PER_SOURCE_BYTE + regex_bytes;
+        if bytes <= self.bytes_max {
+            self.insert(blake3::hash(source), Entry { result: result.clone(), bytes });
         }
-        checked
+        result
+    }
+
+    fn insert(&self, name: blake3::Hash, entry: Entry) {
+        let mut cache = self.cache.lock();
+        cache.bytes += entry.bytes;
+        if let Some(replaced) = cache.entries.put(name, entry) {
+            cache.bytes -= replaced.bytes;
+        }
+        while cache.bytes > self.bytes_max
+            && let Some((_, oldest)) = cache.entries.pop_lru()
+        {
+            cache.bytes -= oldest.bytes;
+        }
     }
 }
 
@@ -50,20 +72,43 @@ impl CompiledScripts {
 mod tests {
     use super::*;
 
+    const MIB: usize = 1 << 20;
+
     #[test]
     fn compile_result_is_cached() {
-        let scripts = CompiledScripts::new(Options::default());
+        let scripts = CompiledScripts::new(Options::default(), 32 * MIB);
         assert!(scripts.find(b"keep;").is_none());
         let first = scripts.check(b"keep;").expect("a valid script");
         let again = scripts.find(b"keep;").expect("remembered").expect("a valid script");
         assert!(Arc::ptr_eq(&first, &again));
         assert!(scripts.check(b"kept;").is_err());
         assert!(scripts.find(b"kept;").is_some_and(|checked| checked.is_err()));
-        let long = format!("keep;{}", " ".repeat(SCRIPT_BYTES_MAX));
-        let large = "require \"regex\"; if header :regex \"a\" \"([ab]{1000}){20}\" { stop; }";
-        for script in [long.as_str(), large] {
-            assert!(scripts.check(script.as_bytes()).is_ok(), "{script}");
-            assert!(scripts.find(script.as_bytes()).is_none(), "{script}");
+    }
+
+    #[test]
+    fn script_with_many_expressions_is_cached_if_it_fits() {
+        let rule = r#"if header :regex "from" "(\\w+)\\.(\\w+)@shop\\.example" { stop; }"#;
+        let script = format!("require \"regex\"; {}", rule.repeat(20));
+        for (bytes_max, is_cached) in [(32 * MIB, true), (MIB / 16, false)] {
+            let scripts = CompiledScripts::new(Options::default(), bytes_max);
+            scripts.check(b"keep;").expect("a valid script");
+            scripts.check(script.as_bytes()).expect("a valid script");
+            assert_eq!(scripts.find(script.as_bytes()).is_some(), is_cached);
+            assert!(scripts.find(b"keep;").is_some());
         }
+    }
+
+    #[test]
+    fn least_recently_used_scripts_make_room() {
+        let scripts = CompiledScripts::new(Options::default(), 4 * MIB);
+        let script = |number: u32| format!("keep; # {number}\n").into_bytes();
+        for number in (0..5000).flat_map(|number| [number, 0]) {
+            scripts.check(&script(number)).expect("a valid script");
+        }
+        let is_cached = |number| scripts.find(&script(number)).is_some();
+        assert_eq!([0, 1, 2000, 4999].map(is_cached), [true, false, true, true]);
+        let cache = scripts.cache.lock();
+        assert_eq!(cache.bytes, cache.entries.iter().map(|(_, entry)| entry.bytes).sum::<usize>());
+        assert!(cache.bytes <= 4 * MIB);
     }
 }
