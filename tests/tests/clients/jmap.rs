@@ -127,8 +127,10 @@ fn search_finds_what_a_reader_sees_with_and_without_the_index() {
                 client.call("Email/query", json!({ "filter": { "text": text }, "calculateTotal": true }));
             assert_eq!(found.expect("a result")["total"], total, "{text}");
         }
-        // Only larger mailboxes are searched with the index.
-        imap.append_all("INBOX", &vec![b"Subject: Other\r\n\r\nMore\r\n".to_vec(); 500]);
+        // Only larger accounts are searched with the index, however their mail is filed.
+        for mailbox in ["INBOX", "Sent"] {
+            imap.append_all(mailbox, &vec![b"Subject: Other\r\n\r\nMore\r\n".to_vec(); 250]);
+        }
         imap.ok("SELECT INBOX");
         wait::until("the index", || {
             imap.ok("SEARCH BODY needle");

@@ -1,12 +1,13 @@
 //! SEARCH, SORT and THREAD in one mailbox.
 
 mod cached_keys;
+mod candidates;
 mod prefilter;
 
 use std::ops::Range;
 use std::sync::Arc;
 
-use account_store::{GroupContent, JointWait, Listed, Owner, ScanKind, SummaryForm, tables};
+use account_store::{GroupContent, JointWait, Listed, Owner, ScanKind, SummaryForm};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use mailstore::ids::{MailboxId, ModSeq};
@@ -28,6 +29,7 @@ use crate::matcher::Matcher;
 use crate::order::SortForm;
 use crate::service::SearchService;
 use crate::text::casemap;
+use candidates::Candidates;
 
 /// Number of messages prefiltered per row query.
 const PREFILTER_BATCH_MESSAGES: usize = 16 * 1024;
@@ -38,9 +40,9 @@ const BATCH_SUMMARIES: usize = 2048;
 /// Number of batches processed concurrently. One search must not occupy every CPU.
 const CONCURRENT_BATCHES: usize = 2;
 
-/// Minimum number of candidates for querying the full-text index. Fewer are scanned as quickly, unless the index's
-/// response is cached.
-const INDEX_QUERY_MESSAGES_MIN: usize = 500;
+/// Minimum number of messages that a query of the full-text index must serve. Fewer are scanned as quickly, unless the
+/// index's response is cached.
+const INDEX_QUERY_MESSAGES_MIN: u64 = 500;
 
 impl SearchService {
     /// Searches a mailbox that the caller may read, and sorts the matches if the program asks for it.
@@ -171,8 +173,9 @@ impl MailboxSearch<'_> {
         with_relevancy: bool,
     ) -> Result<SearchMatches, StoreError> {
         let began = Instant::now();
-        let (mut matcher, mailbox, states) = self.begin(key, comparator, within).await?;
-        let used_index = self.consult_index(&mut matcher, states.len()).await;
+        let Candidates { mut matcher, mailbox, states, index_scope } =
+            self.candidates(key, comparator, within).await?;
+        let used_index = self.consult_index(&mut matcher, index_scope).await;
         let matcher = Arc::new(matcher);
         let size = if matcher.reads_bodies() { BATCH_MESSAGES } else { BATCH_SUMMARIES };
         let waits = JointWait::new(CONCURRENT_BATCHES);
@@ -194,32 +197,13 @@ impl MailboxSearch<'_> {
         Ok(SearchMatches { messages, mailbox })
     }
 
-    /// Compiles the search key and returns the messages that flags and UIDs do not rule out, ascending by UID.
-    async fn begin(
-        &self,
-        key: SearchKey,
-        comparator: Comparator,
-        within: UidSet,
-    ) -> Result<(Matcher, Mailbox, Vec<MessageState>), StoreError> {
-        let mailbox = self.mailbox;
-        let since = self.since;
-        let query = self.service.store.read_messages(self.account, u64::MAX, move |rows| {
-            let now = tables::changes(rows, &MailboxRef::Id(mailbox), since)?;
-            let matcher = Matcher::new(&key, comparator, &now.mailbox.keywords);
-            let mut states = now.changed;
-            states.retain(|state| within.contains(state.uid) && !matcher.excludes(state));
-            Ok((matcher, now.mailbox, states))
-        });
-        query.await
-    }
-
     async fn has_packs(&self) -> bool {
         self.service.store.has_packs(self.group, self.account).await == Ok(true)
     }
 
-    /// Gives the matcher the full-text index's response, if that pays off for this many candidates. Returns whether any
+    /// Gives the matcher the full-text index's response, if that pays off for this many messages. Returns whether any
     /// message of the account is indexed.
-    async fn consult_index(&self, matcher: &mut Matcher, messages: usize) -> bool {
+    async fn consult_index(&self, matcher: &mut Matcher, messages: u64) -> bool {
         let queries = matcher.queries().to_vec();
         let group = self.group;
         let account = self.account;

@@ -1,5 +1,6 @@
 //! SEARCH, SORT and THREAD.
 
+use mailstore::command::MessageCommand;
 use mailstore::flags::{Keyword, NamedFlags, SystemFlag};
 use mailstore::message::ThreadId;
 use mailstore::ports::Mail;
@@ -13,13 +14,12 @@ use simulation::Session;
 use crate::support::{everything, flagged, inbox, mail, mailbox_id, no_flags, uid, uids, world};
 
 async fn found(session: &Session, mailbox: MailboxId, key: SearchKey) -> Vec<u32> {
-    let program = SearchProgram {
-        key,
-        comparator: Comparator::default(),
-        within: UidSet::range(uid(1), uid(u32::MAX)),
-        order: Vec::new(),
-        relevancy: false,
-    };
+    found_within(session, mailbox, key, UidSet::range(uid(1), uid(u32::MAX))).await
+}
+
+async fn found_within(session: &Session, mailbox: MailboxId, key: SearchKey, within: UidSet) -> Vec<u32> {
+    let program =
+        SearchProgram { key, comparator: Comparator::default(), within, order: Vec::new(), relevancy: false };
     let result = session.router.search(&session.caller, mailbox, program).await;
     result.expect("a result").uids.iter().map(|uid| uid.get()).collect()
 }
@@ -45,6 +45,30 @@ async fn filled() -> (simulation::World, Session, MailboxId) {
     }
     let mailbox = mailbox_id(&session, "INBOX").await;
     (world, session, mailbox)
+}
+
+#[tokio::test(start_paused = true)]
+async fn lookups_and_counts_answer_as_a_scan_does() {
+    let (_world, mut session) = world().await;
+    let mailbox = mailbox_id(&session, "INBOX").await;
+    let deleted = SearchKey::Flag(SystemFlag::Deleted);
+    let unseen = SearchKey::Not(Box::new(SearchKey::Flag(SystemFlag::Seen)));
+    let check = async |session: &Session, expected: [&[u32]; 3]| {
+        for (key, expected) in [&SearchKey::All, &deleted, &unseen].into_iter().zip(expected) {
+            assert_eq!(found(session, mailbox, key.clone()).await, expected, "{key:?}");
+            assert_eq!(
+                found_within(session, mailbox, key.clone(), uids(&[1, 2, 9])).await,
+                expected,
+                "{key:?}"
+            );
+        }
+    };
+    session.append(&inbox(), &mail("Read", "text"), flagged(SystemFlag::Seen)).await.expect("appended");
+    check(&session, [&[1], &[], &[]]).await;
+    session.append(&inbox(), &mail("Gone", "text"), flagged(SystemFlag::Deleted)).await.expect("appended");
+    check(&session, [&[1, 2], &[2], &[2]]).await;
+    session.change(MessageCommand::Expunge { mailbox, uids: None }).await.expect("expunged");
+    check(&session, [&[1], &[], &[]]).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,0 +1,77 @@
+//! Lists the messages that a search has to consider, without reading more of the mailbox than the search names.
+
+use account_store::tables;
+use mailstore::flags::SystemFlag;
+use mailstore::mailbox::Mailbox;
+use mailstore::message::MessageState;
+use mailstore::query::MailboxRef;
+use mailstore::search::{Comparator, SearchKey};
+use mailstore::{ModSeq, Rejection, StoreError, UidSet};
+use mailstore_engine::read;
+
+use super::MailboxSearch;
+use crate::matcher::Matcher;
+
+/// Up to this many UIDs are looked up. More are filtered from a scan of the mailbox, which reads no records.
+const LOOKUPS_MAX: u64 = 256;
+
+/// The messages that flags and UIDs do not rule out.
+pub(super) struct Candidates {
+    pub(super) matcher: Matcher,
+    /// The mailbox as of the start of the search.
+    pub(super) mailbox: Mailbox,
+    /// Ascending by UID.
+    pub(super) states: Vec<MessageState>,
+    /// The number of messages that an answer of the account's index would serve.
+    pub(super) index_scope: u64,
+}
+
+impl MailboxSearch<'_> {
+    /// Compiles the search key, and returns its candidates among `within`.
+    pub(super) async fn candidates(
+        &self,
+        key: SearchKey,
+        comparator: Comparator,
+        within: UidSet,
+    ) -> Result<Candidates, StoreError> {
+        let id = self.mailbox;
+        let since = self.since;
+        let query = self.service.store.read_messages(self.account, u64::MAX, move |rows| {
+            let reference = MailboxRef::Id(id);
+            let mailbox = read::mailbox(rows, &reference)?.ok_or(Rejection::NoSuchMailbox)?;
+            let matcher = Matcher::new(&key, comparator, &mailbox.keywords);
+            let mut states = if counts_rule_out(&key, &mailbox) {
+                Vec::new()
+            } else if within.len() <= LOOKUPS_MAX {
+                let present = read::present_messages(rows, id, &within, usize::MAX)?;
+                let uids: UidSet = present.iter().map(|record| record.uid).collect();
+                read::states(rows, id, &uids)?
+            } else {
+                tables::changes(rows, &reference, since)?.changed
+            };
+            states.retain(|state| {
+                state.modseq > since && within.contains(state.uid) && !matcher.excludes(state)
+            });
+            // A client searches the other mailboxes next, and the index's answer is cached for them.
+            let is_whole = since == ModSeq::ZERO && within.len() >= u64::from(mailbox.messages);
+            let index_scope = if is_whole && !states.is_empty() && !matcher.queries().is_empty() {
+                tables::account(rows)?.usage.messages
+            } else {
+                0
+            };
+            let index_scope = index_scope.max(states.len() as u64);
+            Ok(Candidates { matcher, mailbox, states, index_scope })
+        });
+        query.await
+    }
+}
+
+/// Returns whether the mailbox's counts show that no message matches.
+fn counts_rule_out(key: &SearchKey, mailbox: &Mailbox) -> bool {
+    match key {
+        SearchKey::And(keys) => keys.iter().any(|key| counts_rule_out(key, mailbox)),
+        SearchKey::Flag(SystemFlag::Deleted) => mailbox.deleted == 0,
+        SearchKey::Not(key) => mailbox.unseen == 0 && matches!(**key, SearchKey::Flag(SystemFlag::Seen)),
+        _ => false,
+    }
+}
