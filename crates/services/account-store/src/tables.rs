@@ -5,6 +5,7 @@ use mailstore::account::Account;
 use mailstore::annotation::{Annotation, AnnotationQuery};
 use mailstore::backend::BackendServer;
 use mailstore::login::AppPassword;
+use mailstore::login_method::LoginMethod;
 use mailstore::name::MailboxName;
 use mailstore::query::{AccountInfo, MailboxChanges, MailboxRef, Quota};
 use mailstore::rights::AccountAccess;
@@ -27,7 +28,12 @@ pub fn account(rows: &dyn ReadRows) -> Result<Account, StoreError> {
 
 /// Returns the account with its aliases and login settings, but without credentials.
 pub fn account_info(rows: &dyn ReadRows) -> Result<AccountInfo, StoreError> {
-    present(read::account_info(rows), Rejection::NoSuchAccount)
+    let mut info = present(read::account_info(rows), Rejection::NoSuchAccount)?;
+    // Its credentials are left out, but those of a shared account are no secret.
+    if !info.is_from_source && account(rows)?.is_shared() {
+        info.account.credentials = LoginMethod::MembersOnly.into();
+    }
+    Ok(info)
 }
 
 /// Returns the account's app passwords.

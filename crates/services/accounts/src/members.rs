@@ -174,8 +174,8 @@ impl AccountRouter {
         account: &AccountSelector,
         members: &[Address],
     ) -> Result<Inventory, StoreError> {
-        let AccountInfo { account, members: present, .. } = self.stored_account(account).await?;
-        let is_from_source = account.credentials.source_link().is_some();
+        let AccountInfo { account, members: present, is_from_source, .. } =
+            self.stored_account(account).await?;
         if is_from_source && self.agent != Agent::Site {
             return Err(BorderError::SetBySource.into());
         }

@@ -20,7 +20,7 @@ use mailstore::border::{Agent, BorderError};
 use mailstore::login::{AppPasswordName, Protocols};
 use mailstore::ports::{
     AccessTokenFault, Administration, Authentication, Delivery, LoginFailure, RecipientRefusal, SaslOutcome,
-    SupportAdministration,
+    SupportAdministration, TenantAdministration,
 };
 use mailstore::source_key::SourceKey;
 use mailstore::support::{HistoryKind, HistoryQuery};
@@ -295,6 +295,26 @@ async fn account_follows_its_source_under_a_login_name() {
         };
         world.with_maintenance(work).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn converted_account_leaves_its_source() {
+    let source = Arc::new(FakeSource::default());
+    source.users.lock().insert(JOHN, UserProfile::new(address(JOHN)));
+    let world = world(1, &source).await;
+    let router = world.router();
+    let john = by_address(JOHN);
+    let work = async {
+        assert_eq!(login(&router, JOHN, PASSWORD).await, Ok(JOHN.to_owned()));
+        let refused = router.acting_for(Agent::Customer).account_convert(&john, vec![address(DEMO)]).await;
+        assert_eq!(refused, Err(BorderError::SetBySource.into()));
+        router.account_convert(&john, vec![address(DEMO)]).await.expect("converted");
+        assert!(login(&router, JOHN, PASSWORD).await.is_err());
+        source.users.lock().clear();
+        assert!(router.resolve(&address(JOHN).into(), 0).await.is_ok());
+        assert!(router.account_show(&john).await.expect("the account").account.is_shared());
+    };
+    world.with_maintenance(work).await;
 }
 
 /// A fake issuer whose tokens are user names.

@@ -5,16 +5,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use admin_access::Authority;
+use mailstore::command::{AccountCommand, Command};
 use mailstore::domain::DomainSettings;
-use mailstore::ports::{AccountSelector, Administration, Caller, Mail, MtaDirectory, TenantAdministration};
+use mailstore::members::{MembersCommand, SentMail};
+use mailstore::ports::{
+    AccountSelector, Administration, Caller, Mail, MtaDirectory, SupportAdministration, TenantAdministration,
+};
 use mailstore::sharing::SharingPolicy;
-use mailstore::{AccountId, StoreError};
-use simulation::Random;
+use mailstore::support::{HistoryKind, HistoryQuery};
+use mailstore::{AccountId, MailboxId, StoreError};
+use simulation::{Random, Session};
 use topology::AdminRole;
 
 use crate::customers::{Site, new_account};
 use crate::domains::{configure, domain};
-use crate::support::{PASSWORD, address};
+use crate::support::{PASSWORD, address, by_address};
 
 const DOMAINS: [&str; 2] = ["a.example", "b.example"];
 const NAMES: [&str; 3] = ["hr", "kim", "lee"];
@@ -155,7 +160,7 @@ impl Model<'_> {
         let trace = self.trace.join("\n");
         let present: Vec<_> = self.people.iter().filter(|(_, person)| !person.is_removed).collect();
         for (id, user) in present {
-            let session = self.site.world.session(&user.address(), PASSWORD).await.expect("a login");
+            let mut session = self.site.world.session(&user.address(), PASSWORD).await.expect("a login");
             for (owner, account) in self.people.iter().filter(|(owner, _)| *owner != id) {
                 let is_member = account.members.contains(id) && !account.is_removed;
                 let expected =
@@ -173,9 +178,33 @@ impl Model<'_> {
                     account.address()
                 );
                 self.admitted += usize::from(expected);
+                let tree = Mail::mailbox_tree(&*session.router, &session.caller).await.expect("a tree");
+                assert_eq!(tree.memberships.contains(owner), expected, "subscriptions:\n{trace}");
+                if expected {
+                    toggle_subscription(&mut session, (*owner, MailboxId(1))).await;
+                    check_history_names_sender(self.site, &user.address(), &account.address()).await;
+                }
             }
         }
     }
+}
+
+async fn toggle_subscription(session: &mut Session, key: (AccountId, MailboxId)) {
+    let (account, mailbox) = key;
+    for subscribed in [false, true] {
+        let command = AccountCommand::Members(MembersCommand::Subscribe { account, mailbox, subscribed });
+        session.submit(Command::Account(command)).await.expect("changed");
+        let tree = Mail::mailbox_tree(&*session.router, &session.caller).await.expect("a tree");
+        assert_eq!(tree.unsubscribed.contains(&key), !subscribed);
+    }
+}
+
+async fn check_history_names_sender(site: &Site, member: &str, account: &str) {
+    let mail = SentMail { senders: vec![account.to_owned()], recipients: 1, ..SentMail::default() };
+    site.router.record_sending(&address(member), &mail).await;
+    let query = HistoryQuery { kinds: vec![HistoryKind::Sent.into()], limit: 1, ..HistoryQuery::default() };
+    let history = site.router.account_history(&by_address(account), &query).await.expect("a history");
+    assert_eq!(history.items[0].actor.as_ref().map(|actor| actor.name.as_str()), Some(member));
 }
 
 #[tokio::test(start_paused = true)]
