@@ -6,6 +6,7 @@
 //! Extracts are stored. When the text of a document changes, raise `EXTRACT_VERSION` in the crate `search`.
 #![deny(missing_docs)]
 
+mod dates;
 mod long_sheets;
 mod microsoft;
 mod open_document;

@@ -10,7 +10,7 @@ use office_oxide::xls::XlsError;
 use office_oxide::{Document, DocumentFormat, OfficeError};
 
 use crate::text::Text;
-use crate::{damaged, locked, long_sheets};
+use crate::{damaged, dates, locked, long_sheets};
 
 /// The stream that each binary format has in its compound file.
 const STREAMS: [(&str, DocumentFormat); 4] = [
@@ -50,7 +50,11 @@ pub(crate) fn read(file: Vec<u8>, format: DocumentFormat, text: &mut Text<'_>) -
     options.limits.text_chars = text.bytes_left().saturating_mul(4).max(1 << 20);
     let document =
         Document::from_reader_with(Cursor::new(file), format, &options).map_err(|error| failure(&error))?;
-    text.push(&document.plain_text())?;
+    if matches!(document.format(), DocumentFormat::Xlsx | DocumentFormat::Xls) {
+        dates::push_rows(&document.plain_text(), text)?;
+    } else {
+        text.push(&document.plain_text())?;
+    }
     text.flush()?;
     if lacks_part(&document) { Err(damaged("a part is unreadable")) } else { Ok(()) }
 }

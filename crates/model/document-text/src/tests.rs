@@ -113,7 +113,11 @@ fn office_documents_yield_their_text_without_markup() {
 #[test]
 fn cells_are_read_as_they_are_shown() {
     let row = r#"<row><c s="1"><v>1234.5</v></c><c s="2"><v>46096</v></c><c><f>A1</f><v>4711</v></c></row>"#;
-    assert_eq!(text_of(&xlsx(row)), "Sheet 1,234.50 15.03.2026 4711");
+    let text = text_of(&xlsx(&row.repeat(2)));
+    assert!(text.starts_with("Sheet 1,234.50 2026-03-15 4711 "), "{text}");
+    for date in ["15.03.2026", "15/03/2026", "3/15/2026", "15-Mar-26"] {
+        assert_eq!(text.split(' ').filter(|word| *word == date).count(), 1, "{date} in {text}");
+    }
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Finds the passage of an extract from which JMAP makes a snippet.
 
 use account_store::{GroupContent, Owner};
-use mail_message::search::{Needle, PieceSearch};
+use mail_message::search::visible::TextSearch;
 use mailstore::{BlobId, StoreError};
 
 use super::MessageBody;
@@ -13,7 +13,7 @@ const STEP_BYTES: usize = 1024;
 const MARGIN_BYTES: usize = 1024;
 
 impl SearchService {
-    /// Returns for each body the text of its attachments around one of the terms. It is empty if there is no match, if attachments
+    /// Returns for each body the text of its attachments around one of the folded terms. It is empty if there is no match, if attachments
     /// are not searched, or once the time of one search is used up.
     ///
     /// # Errors
@@ -50,12 +50,11 @@ impl SearchService {
 }
 
 fn passage<'a>(text: &'a str, term: &str) -> Option<&'a str> {
-    let needle = Needle::new(term);
-    let mut search = PieceSearch::new(&needle);
+    let mut search = TextSearch::default();
     let mut start = 0;
     while start < text.len() {
         let end = text.floor_char_boundary(start + STEP_BYTES);
-        if search.push(&text[start..end]) {
+        if search.push(&text[start..end], term) {
             let first = text.floor_char_boundary(start.saturating_sub(MARGIN_BYTES));
             return Some(&text[first..text.floor_char_boundary(end + MARGIN_BYTES)]);
         }

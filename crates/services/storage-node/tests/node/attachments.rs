@@ -140,7 +140,11 @@ async fn one_message_is_limited_in_documents_and_time() {
 
 #[tokio::test(start_paused = true)]
 async fn document_gets_one_mebibyte_of_text_and_message_four() {
-    let site = Site::new(|options| options.node.search_budget = DAY).await;
+    let site = Site::new(|options| {
+        options.node.search_budget = DAY;
+        options.node.message_bytes_max = 8 << 20;
+    })
+    .await;
     let filler = "x".repeat((1 << 20) - 100);
     let long: Vec<_> =
         (1..=4).map(|number| format!("{filler} inside{number} {} beyond", &filler[..100])).collect();
