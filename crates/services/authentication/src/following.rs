@@ -278,7 +278,33 @@ impl Provisioner {
             return Err(RELEASED);
         }
         let Some(user) = user else { return Ok(None) };
-        Ok(Box::pin(self.provision_team(alias, user)).await?.map(|team| team.account))
+        Box::pin(self.share_alias(alias, account, user)).await
+    }
+
+    /// Turns an account's alias into a team address if several users share it, and returns the account that has it then.
+    async fn share_alias(
+        &self,
+        alias: &Address,
+        account: &Account,
+        found: UserProfile,
+    ) -> Result<Option<AccountId>, StoreError> {
+        let holder = Box::pin(self.provision_team(alias, found)).await?.map(|team| team.account);
+        if holder != Some(account.id) {
+            return Ok(holder);
+        }
+        // The address of an account that cannot follow its owner does not show that they are one of these users.
+        if let Some(link) = account.credentials.source_link() {
+            let query = IdentityQuery::for_mail(account.address.clone());
+            let owner = self.find_owner(&query, account, &link).await?.owner;
+            if link.findings().listed.contains(alias)
+                || matches!(owner, Owner::Present(user) if user.lists(alias))
+            {
+                self.release_alias(account, alias).await?;
+                return Err(RELEASED);
+            }
+        }
+        self.conflicts.note(alias, Conflict::AdministratorsAlias);
+        Ok(holder)
     }
 
     /// An administrator's alias stays where it is, and a user of the source who lists it is reported.
@@ -289,11 +315,7 @@ impl Provisioner {
     ) -> Result<Option<AccountId>, StoreError> {
         let Some(user) = self.user_of_alias(alias).await else { return Ok(None) };
         if !user.members.is_empty() {
-            let team = Box::pin(self.provision_team(alias, user)).await?.map(|team| team.account);
-            if team == Some(account.id) {
-                self.conflicts.note(alias, Conflict::AdministratorsAlias);
-            }
-            return Ok(team);
+            return Box::pin(self.share_alias(alias, account, user)).await;
         }
         let may_be_owner =
             owns(account, &user) || (user.lists(&account.address) && !user.conflicts_with(account));

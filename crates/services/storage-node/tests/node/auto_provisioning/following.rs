@@ -217,6 +217,21 @@ async fn user_whose_account_cannot_follow_is_not_absent() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn alias_of_an_account_that_cannot_follow_reaches_all_who_share_it() {
+    let source = Directory::new(Ids::Searchable);
+    source.publish([person(1, ANNA, &[SALES]), person(2, ED, &[]), person(3, JOHN, &[])]);
+    let mut office = Office::with(|machine| machine.identities = Arc::clone(&source) as _).await;
+    office.send("A", &[ANNA, ED, JOHN]).await;
+    source.publish([person(1, ED, &[SALES]), person(2, ANNA, &[]), person(3, JOHN, &[SALES])]);
+    office.send("B", &[SALES]).await;
+    assert_eq!(
+        office.stored(&[ANNA, ED, JOHN]).await,
+        [2, 1, 2],
+        "the swapped accounts keep their addresses"
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn mail_of_a_user_who_may_only_send_is_refused_at_once() {
     for ids in [Ids::Returned, Ids::None] {
         let source = Directory::new(ids);
