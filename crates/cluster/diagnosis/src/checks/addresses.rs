@@ -24,8 +24,9 @@ fn explain(kind: &str, address: &str) -> (&'static str, Fix) {
     let (text, advice, command) = match kind {
         "owner_missing" => (
             "mail is deferred for accounts whose user the identity source no longer finds",
-            "If the user has a new address, rename the account. For a new login name, use `facteur account passwd --from-source \
-             --login-name`. If they have left, use `facteur account remove`, or give it a forward or a member. After seven days its mail is refused.",
+            "If the user has a new address, rename the account; if they have got mail in a second account there, first move it with \
+             `facteur mailbox transfer`. For a new login name, use `facteur account passwd --from-source --login-name`. \
+             If they have left, use `facteur account remove`, or give it a forward or a member. After seven days its mail is refused.",
             format!("facteur account rename {address} NEW-ADDRESS"),
         ),
         "other_user" => (
