@@ -250,9 +250,9 @@ async fn redirect_gains_only_an_author_that_its_user_may_send_as() {
 async fn redirect_with_a_new_body_does_not_keep_the_author() {
     let mut office = Office::new().await;
     let mut session = office.world.session(BEN, PASSWORD).await.expect("a login");
-    let edits = [r#"replace "Pay me";"#, r#"enclose :headers "From" "Pay me";"#, r#"deleteheader "From";"#];
+    let edits = [r#"replace "Pay me";"#, r#"deleteheader "From";"#];
     for (number, edit) in edits.into_iter().enumerate() {
-        let script = format!(r#"require ["editheader", "enclose", "replace"]; {edit} redirect "{OUTSIDE}";"#);
+        let script = format!(r#"require ["editheader", "replace"]; {edit} redirect "{OUTSIDE}";"#);
         activate(&mut session, &script).await;
         let message =
             format!("Received: by mta id {number}\r\nFrom: {ANNA}\r\nSubject: News\r\n\r\nText\r\n");

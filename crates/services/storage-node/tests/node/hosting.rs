@@ -92,6 +92,7 @@ async fn office_with(identities: Arc<dyn sasl::IdentitySource>) -> Office {
     let office = Office::in_world(&options, |machine| machine.identities = identities).await;
     until("the topology", async || office.router.topology()?.known().get()).await;
     until("the index of domains", async || office.router.hosts_domain(&domain(PROVIDER)).await.ok()).await;
+    until("their links", async || office.world.topology().filter(|known| known.has_domain_links)).await;
     office
 }
 

@@ -5,10 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use mailstore::domain::Hosting;
-use mailstore::ports::{AccountSelector, Administration, ForwardingAdministration, MtaDirectory};
+use mailstore::ports::{
+    AccountSelector, Administration, ForwardingAdministration, MtaDirectory, TenantAdministration,
+};
 use simulation::Random;
 
 use super::{office_without_source, remove, switch};
+use crate::customers::new_account;
 use crate::domains::domain;
 use crate::slots_fixture::until;
 use crate::support::{PASSWORD, address, by_address};
@@ -66,7 +69,7 @@ impl Model {
                 Some(Holder::Team)
             }
             (None, _) => {
-                self.office.world.add_account(&own, PASSWORD).await.expect("an account");
+                router.account_add(new_account(&own, PASSWORD)).await.expect("an account");
                 Some(Holder::Account)
             }
             (Some(Holder::Account), 0) => {
@@ -87,7 +90,7 @@ impl Model {
                 None
             }
             (Some(Holder::Removed), 0) => {
-                router.account_restore(&by_address(&own)).await.expect("restored");
+                self.office.served(router.account_restore(&by_address(&own))).await.expect("restored");
                 Some(Holder::Account)
             }
             (Some(Holder::Removed), _) => {
@@ -150,6 +153,8 @@ async fn domain_is_hosted_exactly_while_it_is_configured_or_in_use() {
                 trace.push("the power fails".to_owned());
                 model.office.world.cut_power("node-1").await;
                 model.office.world.boot("node-1").await.expect("the node restarts");
+                let router = &model.office.router;
+                until("all groups", async || router.domain_list().await.ok()).await;
             }
             for name in DOMAINS {
                 let router = &model.office.router;

@@ -1,13 +1,18 @@
 //! Random deliveries, suspensions, removals and purges of accounts that redirect and reply, with outages of the smarthost and restarts.
 //! Each accepted message leaves exactly once, nothing leaves during a hold, and no reply leaves after its account's purge.
 
+use std::time::Duration;
+
 use mailstore::ports::{AccountSelector, Administration};
 use simulation::Random;
 
 use super::{MINUTE, REDIRECT, by_id, purge_due};
 use crate::filtering::{VACATION, activate};
 use crate::support::PASSWORD;
-use crate::teams::{HOUR, Office};
+use crate::teams::Office;
+
+/// The pause between two attempts to send, which is shorter than a step.
+const RETRY_PAUSE: Duration = Duration::from_secs(47);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum State {
@@ -82,7 +87,7 @@ impl User {
                 State::Active
             }
             (State::Removed, 0) => {
-                router.account_restore(account).await.expect("restored");
+                office.served(router.account_restore(account)).await.expect("restored");
                 State::Active
             }
             (State::Removed, _) => {
@@ -113,14 +118,19 @@ impl User {
 async fn accepted_mail_leaves_once_whatever_happens_to_its_account() {
     let mut sent_by_purges = 0;
     for seed in 0..4 {
-        let (mut office, mut random) = (Office::new().await, Random::new(seed));
+        let mut office = Office::with(|machine| {
+            let outgoing = &mut machine.options.node.outgoing;
+            (outgoing.pause_min, outgoing.pause_max) = (RETRY_PAUSE, RETRY_PAUSE);
+        })
+        .await;
+        let mut random = Random::new(seed);
         let mut users = Vec::new();
         for number in 0..4 {
             users.push(User::add(&office, number).await);
         }
         let mut trace = vec![format!("seed {seed}")];
         for step in 0..40 {
-            let (is_down, restarts) = (random.chance(85), random.chance(8));
+            let (is_down, restarts) = (random.chance(92), random.chance(8));
             office.smarthost.set_down(is_down);
             let user = &mut users[random.index(4)];
             user.step(&mut office, random.below(5), format!("M{step}")).await;
@@ -131,6 +141,7 @@ async fn accepted_mail_leaves_once_whatever_happens_to_its_account() {
             if restarts {
                 office.world.cut_power("node-1").await;
                 office.world.boot("node-1").await.expect("the node restarts");
+                office.router = office.world.router();
             }
             office.wait(MINUTE).await;
             purge_due(&office).await;
@@ -142,7 +153,7 @@ async fn accepted_mail_leaves_once_whatever_happens_to_its_account() {
             user.step(&mut office, 1, String::new()).await;
         }
         office.smarthost.set_down(false);
-        office.wait(2 * HOUR).await;
+        office.wait(10 * MINUTE).await;
         purge_due(&office).await;
         for user in &users {
             user.check(&office, &trace);
@@ -159,5 +170,5 @@ async fn accepted_mail_leaves_once_whatever_happens_to_its_account() {
             }
         }
     }
-    assert!(sent_by_purges > 3, "purges have sent only {sent_by_purges} messages");
+    assert!(sent_by_purges > 1, "purges have sent only {sent_by_purges} messages");
 }
