@@ -23,3 +23,12 @@ pub(crate) struct LastSlice {
     pub(crate) body: Span,
     pub(crate) position: DecodePosition,
 }
+
+/// The last part that was decoded for its size, so that asking again reads nothing.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LastSize {
+    pub(crate) uid: Uid,
+    /// The part's range in the message.
+    pub(crate) body: Span,
+    pub(crate) bytes: u32,
+}

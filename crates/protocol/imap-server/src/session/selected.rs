@@ -14,7 +14,7 @@ use mailstore::{MailboxId, ModSeq, UidSet, UidValidity};
 use smallvec::SmallVec;
 
 use super::contexts::Contexts;
-use super::decode_position::LastSlice;
+use super::decode_position::{LastSize, LastSlice};
 use super::notify::MessageEvents;
 use super::resume_point::ResumePoint;
 use super::sequence_map::SequenceMap;
@@ -65,6 +65,8 @@ pub(crate) struct Selected {
     own: SmallVec<ModSeq, 2>,
     /// The most recently decoded slice of a part (RFC 3516).
     pub(crate) last_slice: Option<LastSlice>,
+    /// The most recently measured part (RFC 3516).
+    pub(crate) last_size: Option<LastSize>,
     /// The session's search contexts.
     pub(crate) contexts: Contexts,
 }
@@ -143,6 +145,7 @@ impl Selected {
             recent,
             own: SmallVec::new(),
             last_slice: None,
+            last_size: None,
             contexts: Contexts::default(),
         }
     }

@@ -21,9 +21,9 @@ async fn fetched(peer: &mut Peer, item: &str) -> String {
     reply.swap_remove(0)
 }
 
-/// RFC 3516 §4.2: a part too long to buffer is streamed, and its size is exact.
+/// RFC 3516 §4.2: a part of many chunks is sent whole, and its size is exact.
 #[tokio::test(start_paused = true)]
-async fn long_parts_are_decoded_while_streaming() {
+async fn long_parts_are_decoded() {
     let server = Server::local();
     let mut peer = server.selected().await;
     let text = text(800_000);
@@ -32,6 +32,33 @@ async fn long_parts_are_decoded_while_streaming() {
         fetched(&mut peer, "(BINARY.SIZE[1] BINARY.PEEK[1])").await,
         format!("* 1 FETCH (BINARY.SIZE[1] 800000 BINARY[1] {{800000}}\\r\\n{text})")
     );
+}
+
+/// The second pass over a long part is planned, and then skipped.
+#[tokio::test(start_paused = true)]
+async fn sections_after_a_long_part_get_their_own_content() {
+    let server = Server::local();
+    let mut peer = server.selected().await;
+    let text = text(800_000);
+    assert!(is_ok(&append(&mut peer, &encoded(&text)).await));
+    assert_eq!(
+        fetched(&mut peer, "(BINARY.PEEK[1] BINARY.PEEK[1]<8.7>)").await,
+        format!("* 1 FETCH (BINARY[1] {{800000}}\\r\\n{text} BINARY[1]<8> {{7}}\\r\\n0000001)")
+    );
+}
+
+/// The bodies have the same range in their messages.
+#[tokio::test(start_paused = true)]
+async fn remembered_size_is_that_of_its_own_message() {
+    let server = Server::local();
+    let mut peer = server.selected().await;
+    for text in ["a b", "abcde"] {
+        assert!(is_ok(&append(&mut peer, &encoded(text)).await));
+    }
+    for (number, size) in [(1, 3), (1, 3), (2, 5), (2, 5), (1, 3)] {
+        let reply = peer.command("f", &format!("FETCH {number} BINARY.SIZE[1]")).await;
+        assert_eq!(reply[0], format!("* {number} FETCH (BINARY.SIZE[1] {size})"));
+    }
 }
 
 /// docs/internals/client-expectations.md, 3: slices come in any order, the last is truncated, and those past the end are empty.

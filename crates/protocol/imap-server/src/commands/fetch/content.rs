@@ -22,7 +22,7 @@ use super::write::{self, Shown};
 use crate::completion::{Disconnect, Failure};
 use crate::connection::Connection;
 use crate::convert;
-use crate::session::decode_position::LastSlice;
+use crate::session::decode_position::{LastSize, LastSlice};
 use crate::session::report;
 use crate::status;
 
@@ -121,7 +121,7 @@ async fn write_batch(
         if let Some(number) = walk.number(uid).and_then(convert::wire_seq)
             && !is_gone
         {
-            let message = prepare(job, number, fetched, selected.last_slice);
+            let message = prepare(job, number, fetched, selected.last_slice, selected.last_size);
             if message.pieces.contains(&Piece::Undecodable) {
                 counts.undecodable += 1;
             } else {
@@ -204,6 +204,7 @@ fn prepare<'a>(
     number: SeqNum,
     fetched: &'a FetchedMessage,
     last_slice: Option<LastSlice>,
+    last_size: Option<LastSize>,
 ) -> Message<'a> {
     let record = &fetched.record;
     let summary = match summary(job, fetched).inspect_err(status::log) {
@@ -217,6 +218,13 @@ fn prepare<'a>(
     if let Some(slice) = last_slice.filter(|slice| slice.uid == record.uid) {
         for piece in &mut pieces {
             resume(piece, &slice);
+        }
+    }
+    if let Some(size) = last_size.filter(|size| size.uid == record.uid) {
+        for piece in &mut pieces {
+            if matches!(piece, Piece::DecodedSize(encoded) if encoded.body() == size.body) {
+                *piece = Piece::Size(size.bytes);
+            }
         }
     }
     Message { number, record, is_described: summary.is_ok(), summary: summary.ok().flatten(), pieces }
@@ -308,6 +316,9 @@ async fn write_message(
             Piece::DecodedSize(encoded) => {
                 let (bytes, _) = decoded::measure(reader, encoded).await.map_err(abort_response)?;
                 writer.body_size(connection.out(), write::body_name(&item.label), bytes);
+                let (uid, body) = (message.record.uid, encoded.body());
+                connection.selected_mut()?.last_size =
+                    u32::try_from(bytes).ok().map(|bytes| LastSize { uid, body, bytes });
             }
             // Messages with such parts are omitted entirely.
             Piece::Undecodable => {}

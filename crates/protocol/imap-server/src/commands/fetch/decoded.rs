@@ -4,7 +4,9 @@ use std::ops::Range;
 
 use mail_message::{Span, TransferDecoder, TransferEncoding};
 use mailstore::StoreError;
+use mailstore::chunks::CHUNK_BYTES;
 use mailstore::query::ContentChunk;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::content::abort_response;
 use super::reader::ContentReader;
@@ -12,9 +14,12 @@ use crate::completion::Failure;
 use crate::connection::Connection;
 use crate::session::decode_position::DecodePosition;
 
-/// Maximum decoded bytes to buffer. The length and the presence of NUL must be announced before the data, so longer
-/// parts are read twice.
+/// Maximum decoded bytes that every session may buffer. The length and the presence of NUL must be announced before the
+/// data, so what is not buffered is read twice.
 const BUFFERED_BYTES_MAX: u32 = 256 * 1024;
+
+/// The bytes that the process has left for buffering longer parts. Nobody waits for them.
+static SPARE_BYTES: Semaphore = Semaphore::const_new(64 * 1024 * 1024);
 
 /// An encoded body and the requested range of its decoded bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +64,11 @@ impl EncodedBody {
         self.wanted.len() <= BUFFERED_BYTES_MAX
     }
 
-    /// Returns how many read passes it takes to send the body.
+    fn is_whole(&self) -> bool {
+        self.wanted == Span::new(0, self.body.len())
+    }
+
+    /// Returns how many read passes it may take to send the body.
     pub(super) fn readings(&self) -> usize {
         if self.is_buffered() { 1 } else { 2 }
     }
@@ -75,18 +84,31 @@ pub(super) async fn send(
 ) -> Result<DecodePosition, Failure> {
     let mut bytes = 0;
     let mut has_nul = false;
-    let mut held = Vec::new();
+    let spare = if encoded.is_whole() && !encoded.is_buffered() {
+        SPARE_BYTES.try_acquire_many(encoded.wanted.len()).ok()
+    } else {
+        None
+    };
+    let mut held = Vec::with_capacity(spare.as_ref().map_or(0, SemaphorePermit::num_permits));
     let mut decoding = Decoding::new(encoded);
     while let Some(data) = decoding.next(reader).await.map_err(abort_response)? {
         bytes += data.len();
         has_nul |= data.contains(&0);
-        if encoded.is_buffered() {
+        if encoded.is_buffered() || spare.is_some() {
             held.extend_from_slice(data);
         }
     }
     announce(connection.out(), bytes as u64, has_nul);
     if encoded.is_buffered() {
         connection.out().extend_from_slice(&held);
+        return Ok(decoding.position);
+    }
+    if spare.is_some() {
+        reader.abandon_range().await.map_err(abort_response)?;
+        for data in held.chunks(CHUNK_BYTES) {
+            connection.out().extend_from_slice(data);
+            connection.client.transport.checkpoint().await?;
+        }
         return Ok(decoding.position);
     }
     let mut again = Decoding::new(encoded);
