@@ -31,6 +31,8 @@ def check(account, folder):
     until(expected, lambda: shared(window.do("mailboxes")))
     window.do("open", f"{level}/{folder}")
     until(["Order"], lambda: window.do("subjects"))
+    # It selects its last folder at the next start, and shows an alert if that has been renamed.
+    window.do("open", "INBOX")
 
     browser = Browser(roundcube)
     assert shared(environment(browser.page({"_task": "mail"}))["mailboxes_list"]) == expected
