@@ -21,6 +21,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use tokio::signal::unix::{SignalKind, signal};
+
 use crate::cluster::timed;
 use crate::{Program, log, wait};
 use load::{Load, RunSpec};
@@ -32,6 +34,26 @@ use variant::ServerVariant;
 
 /// Pause after a restart, so that the work of starting does not compete with the one command that is timed.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
+
+/// Returns a flag that is set on SIGINT and SIGTERM. Exiting immediately would orphan the servers.
+#[must_use]
+pub fn interrupt_flag() -> Arc<AtomicBool> {
+    let over = Arc::new(AtomicBool::new(false));
+    let flag = Arc::clone(&over);
+    std::thread::spawn(move || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        runtime.expect("a runtime for signals").block_on(async {
+            let mut terminate = signal(SignalKind::terminate()).expect("a handler");
+            tokio::select! {
+                _ = tokio::signal::ctrl_c() => {}
+                _ = terminate.recv() => {}
+            }
+        });
+        log::info("stopping after the current run");
+        flag.store(true, Ordering::SeqCst);
+    });
+    over
+}
 
 /// Options of a comparison.
 #[derive(Clone, Debug)]

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 
 use rustix::process::Signal;
@@ -90,6 +91,12 @@ impl Dovecot {
         &self.access
     }
 
+    /// Returns the path of its settings file.
+    #[must_use]
+    pub fn config_path(&self) -> PathBuf {
+        self.scratch.join("dovecot.conf")
+    }
+
     /// Returns the PID of its master process.
     ///
     /// # Panics
@@ -112,7 +119,7 @@ impl Dovecot {
         self.starts += 1;
         let log = self.scratch.join(&format!("dovecot-{}.log", self.starts));
         let mut command = Command::new("dovecot");
-        command.arg("-F").arg("-c").arg(self.scratch.join("dovecot.conf"));
+        command.arg("-F").arg("-c").arg(self.config_path());
         command.envs(self.host_name.map(|name| ("DOVECOT_HOSTNAME", name)));
         self.process = Some(Process::start(&mut command, &log));
         wait::until("Dovecot", || Imap::connect(&self.access).ok());
@@ -126,7 +133,7 @@ impl Dovecot {
     pub fn count_messages(&self) -> usize {
         let totals = Program::new("doveadm")
             .arguments(["-c"])
-            .arguments([self.scratch.join("dovecot.conf")])
+            .arguments([self.config_path()])
             .arguments(["mailbox", "status", "-A", "-t", "messages", "*"])
             .succeed();
         let count = |line: &str| line.rsplit('=').next()?.trim().parse::<usize>().ok();

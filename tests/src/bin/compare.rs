@@ -5,14 +5,11 @@
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::Parser;
 use cluster_tests::comparison::rows::{self, Row};
-use cluster_tests::comparison::{Comparison, Options, machine, table};
+use cluster_tests::comparison::{Comparison, Options, interrupt_flag, machine, table};
 use serde_json::json;
-use tokio::signal::unix::{SignalKind, signal};
 
 #[derive(Debug, Parser)]
 #[command(name = "compare", about = "Benchmark Facteur against Debian's Dovecot")]
@@ -97,25 +94,6 @@ fn options(arguments: &Arguments) -> Options {
         over: interrupt_flag(),
     };
     if arguments.quick { Options { runs: 1, seconds: 0.5, divisor: 10, ..options } } else { options }
-}
-
-/// Returns a flag that is set on SIGINT and SIGTERM. Exiting immediately would orphan the servers.
-fn interrupt_flag() -> Arc<AtomicBool> {
-    let over = Arc::new(AtomicBool::new(false));
-    let flag = Arc::clone(&over);
-    std::thread::spawn(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        runtime.expect("a runtime for signals").block_on(async {
-            let mut terminate = signal(SignalKind::terminate()).expect("a handler");
-            tokio::select! {
-                _ = tokio::signal::ctrl_c() => {}
-                _ = terminate.recv() => {}
-            }
-        });
-        say("stopping after the current run");
-        flag.store(true, Ordering::SeqCst);
-    });
-    over
 }
 
 /// Returns the path of the load generator, which is next to this binary.

@@ -19,7 +19,7 @@ pub const ACCOUNTS: usize = 32;
 
 /// [`PASSWORD`] as Facteur hashes it in tests: argon2id with 64 KiB and one pass, so that the protocol is measured and
 /// not the hash.
-pub(crate) const PASSWORD_HASH: &str = "{ARGON2ID}$argon2id$v=19$m=64,t=1,p=1$Y29tcGFyaXNvbi1zYWx0IQ$6lNsG5BNcIR/1zoEuBsiW4JCI7NXZc7O0liSEUbdTfo";
+pub const PASSWORD_HASH: &str = "{ARGON2ID}$argon2id$v=19$m=64,t=1,p=1$Y29tcGFyaXNvbi1zYWx0IQ$6lNsG5BNcIR/1zoEuBsiW4JCI7NXZc7O0liSEUbdTfo";
 
 /// The high-performance mode that Dovecot's documentation recommends: pre-forked login processes that serve many
 /// connections each, and session processes that are reused. The other settings raise process and client limits.
@@ -411,7 +411,8 @@ fn dovecot(settings: &str, script: Option<&'static str>) -> Box<dyn Contender> {
 }
 
 /// Returns what every Dovecot of a comparison has, followed by these settings.
-pub(super) fn dovecot_options(pop3: SocketAddr, settings: &str) -> DovecotOptions {
+#[must_use]
+pub fn dovecot_options(pop3: SocketAddr, settings: &str) -> DovecotOptions {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let common = HIGH_PERFORMANCE.replace("PROCESSORS", &processors.to_string());
     DovecotOptions {
@@ -454,7 +455,8 @@ fn cluster(binary: Option<&Path>) -> Box<dyn Contender> {
 }
 
 /// All connections come from one IP address, and idle ones belong to one account.
-pub(crate) fn lift_limits(options: ServerOptions) -> ServerOptions {
+#[must_use]
+pub fn lift_limits(options: ServerOptions) -> ServerOptions {
     options
         .set("limits", "preauth_connections_per_ip_max", "10000")
         .set("limits", "connections_per_user_and_ip_max", "10000")
