@@ -12,9 +12,11 @@ use crate::text::{SOFT_HYPHEN, Text};
 use crate::{damaged, locked};
 
 /// The library's caches of objects, forms and fonts can outgrow a child's memory, and have no settings. Reopening a file empties them.
-const PAGES_PER_OPENING: usize = 64;
+/// That takes up to half a second, so it is done only after as many pages as fill this much of the file on average.
+const BYTES_PER_OPENING: usize = 4 << 20;
 
 pub(crate) fn read(file: Vec<u8>, text: &mut Text<'_>) -> io::Result<()> {
+    let openings = file.len().div_ceil(BYTES_PER_OPENING);
     let mut document = open(file)?;
     if filters::inline(&mut document) {
         document = reopen(document)?;
@@ -22,8 +24,9 @@ pub(crate) fn read(file: Vec<u8>, text: &mut Text<'_>) -> io::Result<()> {
     // Finding tables takes time, and only pads their cells.
     let options = ConversionOptions { extract_tables: false, ..ConversionOptions::default() };
     let mut result = Ok(());
-    for page in 0..document.page_count().map_err(damaged)? {
-        if page > 0 && page.is_multiple_of(PAGES_PER_OPENING) {
+    let pages = document.page_count().map_err(damaged)?;
+    for page in 0..pages {
+        if page > 0 && page.is_multiple_of(pages.div_ceil(openings)) {
             document = reopen(document)?;
         }
         match document.extract_text_with_options(page, &options) {

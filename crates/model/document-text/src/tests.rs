@@ -92,6 +92,9 @@ fn pdf_fields_are_read_without_an_appearance() {
 fn every_page_of_a_long_pdf_is_read() {
     let pages: Vec<_> = (1..=71).map(|number| format!("Page {number}")).collect();
     assert_eq!(text_of(&pdf_pages(&pages)), pages.join(" "));
+    // A large file is reopened on the way.
+    let large = [pages[0].clone(), format!("Page 2) Tj %{}\n(", "x".repeat(4 << 20))];
+    assert_eq!(text_of(&pdf_pages(&large)), "Page 1 Page 2");
 }
 
 #[test]
