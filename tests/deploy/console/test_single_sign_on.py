@@ -107,6 +107,32 @@ def test_earlier_sign_on_is_repeated_before_a_lasting_change(visitor: Visitor, s
         assert imap.search(None, "SUBJECT", '"app password"')[1] == [b"1"]
 
 
+def test_id_token_is_no_more_recent_than_its_login(visitor: Visitor, server: Server, domain: str, anna: str) -> None:
+    def id_token(name: str) -> str:
+        visitor.page.context.clear_cookies()
+        visitor.open("/me")
+        with visitor.page.expect_request("**/v1/me/ticket") as asked:
+            sign_on(visitor, name)
+        visitor.sees(name)
+        visitor.page.evaluate("localStorage.clear()")
+        return asked.value.headers["authorization"].removeprefix("Bearer ")
+
+    early = server.add_account(f"early@{domain}")
+    tokens = {name: id_token(name) for name in (early, anna)}
+    for number, name in enumerate(tokens):
+        server.token(f"{number}.{domain}", "site-admin", "--issuer", server.issuer, "--subject", name)
+    assert server.request(tokens[early], "GET", "/me").ok
+    for method, path, body in (
+        ("POST", "/me/archive/token", None),
+        ("POST", "/me/app-passwords", {"name": "phone"}),
+        ("POST", "/tokens", {"name": f"spare.{domain}", "role": "site-admin", "domains": []}),
+        ("PUT", f"/accounts/{anna}/password", {"password": "a thief's long password"}),
+    ):
+        refusal = server.request(tokens[early], method, path, body)
+        assert (refusal.status_code, refusal.json().get("code")) == (403, "login_too_old"), path
+        assert server.request(tokens[anna], method, path, body).ok, path
+
+
 def test_earlier_sign_on_of_staff_issues_no_token(visitor: Visitor, server: Server, domain: str) -> None:
     server.token(domain, "site-admin", "--issuer", server.issuer, "--subject", f"early-{domain}")
     visitor.open("/tokens")

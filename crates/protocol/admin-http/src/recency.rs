@@ -23,7 +23,7 @@ const RECENT: Duration = Duration::from_mins(10);
 /// The response header with the replacement ticket.
 const REPLACEMENT: &str = "facteur-ticket";
 
-/// What a change needs from a ticket.
+/// What a change needs from a ticket or an ID token.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Need {
     /// See [`Recency::require_presence`].
@@ -100,7 +100,7 @@ const NEEDS: &[(&str, &str, Need)] = &[
     ("POST", "/v1/site/mail/undo", Need::Nothing),
 ];
 
-/// How recently the caller has proved who they are. A password or a bearer token proves it with each request.
+/// How recently the caller has proved who they are. A password or an API token proves it with each request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Recency {
     /// The person has not authenticated lately, or has left since.
@@ -113,10 +113,14 @@ pub(crate) enum Recency {
 
 impl Recency {
     fn of(claims: &ConsoleClaims, now: Timestamp) -> Self {
+        Self::since(claims.authenticated, claims.active, now)
+    }
+
+    fn since(authenticated: Option<Timestamp>, active: Option<Timestamp>, now: Timestamp) -> Self {
         let is_recent = |time: Option<Timestamp>| time.is_some_and(|time| now < time.after(RECENT));
-        if is_recent(claims.authenticated) {
+        if is_recent(authenticated) {
             Self::Recent
-        } else if is_recent(claims.active) {
+        } else if is_recent(active) {
             Self::Present
         } else {
             Self::Old
@@ -144,7 +148,7 @@ impl FromRequestParts<Arc<Shared>> for Recency {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, shared: &Arc<Shared>) -> Result<Self, Problem> {
-        shared.recency(&parts.headers)
+        shared.recency(&parts.headers).await
     }
 }
 
@@ -155,14 +159,15 @@ pub(crate) async fn guard(
     request: Request,
     next: Next,
 ) -> Result<Response, Problem> {
-    if need(request.method(), path.as_str()) == Need::Presence
-        && let Some(claims) = shared.ticket(request.headers())?
-    {
-        // These changes are all staff's. Confirming a login that has ended would not help.
-        shared.token_of(claims.holder)?;
-        shared.recency(request.headers())?.require_presence()?;
+    let headers = request.headers();
+    if need(request.method(), path.as_str()) == Need::Presence {
+        if let Some(claims) = shared.ticket(headers)? {
+            // These changes are all staff's. Confirming a login that has ended would not help.
+            shared.token_of(claims.holder)?;
+        }
+        shared.recency(headers).await?.require_presence()?;
     }
-    let replacement = shared.replacement(request.headers());
+    let replacement = shared.replacement(headers);
     let mut response = next.run(request).await;
     if let Some(ticket) = replacement {
         response.headers_mut().insert(REPLACEMENT, ticket);
@@ -171,9 +176,14 @@ pub(crate) async fn guard(
 }
 
 impl Shared {
-    fn recency(&self, headers: &HeaderMap) -> Result<Recency, Problem> {
-        Ok(match self.ticket(headers)? {
-            Some(claims) => Recency::of(&claims, self.parts.environment.now()),
+    async fn recency(&self, headers: &HeaderMap) -> Result<Recency, Problem> {
+        let now = self.parts.environment.now();
+        if let Some(claims) = self.ticket(headers)? {
+            return Ok(Recency::of(&claims, now));
+        }
+        // A provider gives a new ID token to whoever finds its session open in a browser.
+        Ok(match self.identity(headers).await? {
+            Some((identity, _)) => Recency::since(Some(identity.authenticated), None, now),
             None => Recency::Recent,
         })
     }
@@ -201,7 +211,7 @@ fn need(method: &Method, path: &str) -> Need {
 }
 
 fn too_old() -> Problem {
-    let detail = "this needs a recent login; send the password or token, or get a new ticket";
+    let detail = "this needs a recent login; send the password or API token, or log in again";
     Problem::new(StatusCode::FORBIDDEN, "login_too_old", detail)
 }
 
