@@ -92,6 +92,9 @@ const USAGE: &str = "usage: cargo xtask <task>
                     --json FILE, row names; --list lists the rows; --baseline BINARY: against another build instead;
                     --write-path: CPU time of APPEND, LMTP and FETCH by process, beside both;
                     --dist: build the server with profile `dist`, as `cargo xtask release` does
+  bench wide [--dist] [groups..] [options..]
+                    measure the CPU time of the jobs in benches/wide.txt at two sizes, beside Dovecot, and print the
+                    worst ratios first; --help lists the options
   upgrade --from R  run a rolling upgrade from revision R (the last tag, for example) to this version and back,
                     under load
   manual            build the manual as a site in target/manual, and check its links
@@ -138,7 +141,7 @@ fn dispatch(arguments: Vec<String>) -> Result<()> {
         ["check", commit] => verify::check(&root, commit),
         ["run", arguments @ ..] => test_build::run_server(&root, arguments),
         ["alerts", options @ ..] => suites::alerts(&root, options),
-        ["bench", "compare", options @ ..] => release_build::tool(&root, "compare", options),
+        ["bench", tool @ ("compare" | "wide"), options @ ..] => release_build::tool(&root, tool, options),
         ["figures", options @ ..] if options.first() == Some(&"ageing") => {
             release_build::tool(&root, "growth", options)
         }
