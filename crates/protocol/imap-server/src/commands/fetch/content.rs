@@ -316,7 +316,8 @@ async fn write_message(
             Piece::DecodedSize(encoded) => {
                 let (bytes, _) = decoded::measure(reader, encoded).await.map_err(abort_response)?;
                 writer.body_size(connection.out(), write::body_name(&item.label), bytes);
-                let (uid, body) = (message.record.uid, encoded.body());
+                let uid = message.record.uid;
+                let body = encoded.body();
                 connection.selected_mut()?.last_size =
                     u32::try_from(bytes).ok().map(|bytes| LastSize { uid, body, bytes });
             }
