@@ -297,10 +297,11 @@ async fn partial_changes_are_refused_below_the_floor() {
 
 /// Every command that prompts for confirmation, the confirming answer, and the exit code without a terminal. A command
 /// whose arguments name the target proceeds, unless it is irreversible.
-const CONFIRMING_COMMANDS: [(&str, &str, Option<&str>); 15] = [
+const CONFIRMING_COMMANDS: [(&str, &str, Option<&str>); 16] = [
     ("backup catch-up --give-up", "yes", Some("64")),
     ("account remove demo@example.org", "demo@example.org", None),
     ("account purge gone@example.org", "gone@example.org", Some("64")),
+    ("account convert demo@example.org --member stays@example.org", "demo@example.org", Some("64")),
     ("team remove info@example.org", "info@example.org", None),
     ("team convert info@example.org", "info@example.org", Some("64")),
     ("domain remove example.net", "example.net", None),
@@ -323,6 +324,7 @@ async fn exit_code(command: &str, typed: &[&str]) -> Option<String> {
     node.deliver("Queued").await;
     let (router, cluster) = (node.world.router(), FakeCluster::default());
     node.world.add_account("gone@example.org", "password").await.expect("an account");
+    node.world.add_account("stays@example.org", "password").await.expect("an account");
     for setup in [
         "domain add example.net",
         "account remove gone@example.org",

@@ -28,7 +28,7 @@ import
 export
 check-scale
 completions
-account: add list show passwd allow app-password suspend resume rename remove* restore purge* history inventory secure sending-limit proxy freeze cutover rollback
+account: add list show passwd convert* allow app-password suspend resume rename remove* restore purge* history inventory secure sending-limit proxy freeze cutover rollback
 alias: add list remove
 team: add list show set include exclude convert* remove*
 member: add remove list

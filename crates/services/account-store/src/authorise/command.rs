@@ -15,6 +15,7 @@ use mailstore::script::ScriptCommand;
 use mailstore::transfer::{TransferCommand, TransferKind};
 use mailstore::{Rejection, StoreError};
 use mailstore_engine::read;
+use topology::FeatureLevel;
 
 use super::Right;
 use super::message::REMOVING;
@@ -39,6 +40,15 @@ impl AccountStore {
             if is_owner {
                 if let Command::Mailbox(MailboxCommand::Grant(change)) = &command {
                     self.check_grantee(caller, change).await?;
+                }
+                // An outage would be retried for long, and this lasts until an operator acts.
+                if matches!(
+                    command,
+                    Command::Account(AccountCommand::Members(MembersCommand::Subscribe { .. }))
+                ) && self.feature_level() < FeatureLevel::SHARED_ACCOUNTS
+                {
+                    tracing::info!(account = %caller.owner, "refused to unsubscribe a member, because the upgrade is not finalized");
+                    return Err(Rejection::NotPermitted.into());
                 }
                 return Ok(command);
             }
