@@ -26,9 +26,15 @@ impl Node {
         account: AccountId,
         mailbox: Option<MailboxId>,
     ) -> Result<ImportStatus, StoreError> {
-        let stored =
-            self.store.read_messages(account, u64::MAX, move |rows| Ok(read::import_status(rows, mailbox)??));
-        let stored = stored.await?;
+        let stored = self.store.read_messages(account, u64::MAX, move |rows| {
+            let grants = mailbox.map(|mailbox| read::grants_on(rows, mailbox)).transpose()?;
+            Ok((read::import_status(rows, mailbox)??, grants.unwrap_or_default()))
+        });
+        let (mut stored, mut grants) = stored.await?;
+        self.store.show_grantees(account, account, &mut grants).await?;
+        for (listed, grant) in stored.rights.iter_mut().zip(grants) {
+            listed.to = grant.to.address();
+        }
         Ok(ImportStatus {
             has_undelete: self.options.undelete.retention.is_some(),
             message_bytes_max: Some(self.options.message_bytes_max),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use mailstore::ports::{AclChange, Administration, SupportAdministration, TenantAdministration};
+use mailstore::ports::{AclChange, Administration, Import, SupportAdministration, TenantAdministration};
 use mailstore::rights::Rights;
 use mailstore::sharing::SharingPolicy;
 use simulation::{World, WorldOptions};
@@ -243,6 +243,15 @@ async fn next_holder_of_an_address_gets_an_entry_of_their_own() {
     assert_eq!(site.ada.ok("GETACL Work").await, acl(&format!(" {robert} lr {BOB} lrs")));
     let inventory = router.account_inventory(&by_address(ADA)).await.expect("an inventory");
     assert_eq!(Vec::from_iter(inventory.items.iter().map(|item| item.targets.concat())), [robert, BOB]);
+    let tree = router.mailbox_list(&by_address(ADA)).await.expect("a tree");
+    let work =
+        tree.entries.into_iter().find(|entry| entry.name == name("Work")).and_then(|entry| entry.mailbox);
+    let exported =
+        Import::import_status(&router, &by_address(ADA), work.map(|work| work.id)).await.expect("a status");
+    assert_eq!(
+        Vec::from_iter(exported.rights.into_iter().filter_map(|grant| grant.to)),
+        [robert, BOB].map(address)
+    );
     let mut next = ImapClient::log_in(&site.world, BOB).await;
     assert!(can_read(&mut site.bob, &adas("Work")).await && can_read(&mut next, &adas("Work")).await);
 
