@@ -96,7 +96,7 @@ async fn create_own_archive_token(
 /// removal ends it. After any failure, the response breaks off and the file cannot be opened.
 #[utoipa::path(post, path = "/v1/me/archive", tag = "self-service", security(()),
     request_body(content = ArchiveRequest, content_type = "application/x-www-form-urlencoded"),
-    responses((status = 200, description = "The archive.", content_type = "application/zip")))]
+    responses((status = 200, description = "The ZIP file.", content_type = "application/octet-stream")))]
 async fn download_own_archive(
     State(shared): State<Arc<Shared>>,
     Extension(origin): Extension<Origin>,
@@ -125,8 +125,11 @@ async fn download_own_archive(
         Ok(())
     });
     let disposition = format!("attachment; filename=\"mail-{}.zip\"", now.strftime("%Y-%m-%d"));
-    let head =
-        [(CONTENT_TYPE, "application/zip"), (CONTENT_DISPOSITION, disposition.as_str()), (BUFFERING, "no")];
+    let head = [
+        (CONTENT_TYPE, "application/octet-stream"),
+        (CONTENT_DISPOSITION, disposition.as_str()),
+        (BUFFERING, "no"),
+    ];
     Ok((head, body(receiver, is_whole)).into_response())
 }
 
