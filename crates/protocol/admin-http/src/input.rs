@@ -103,6 +103,12 @@ pub(crate) fn amount<'de, D: Deserializer<'de>>(field: D) -> Result<Option<u64>,
     Option::deserialize(field)?.map(parse).transpose()
 }
 
+/// Like [`amount`], for a field that a query has too, where a number is text. It is exact up to 2^53.
+pub(crate) fn whole_number<'de, D: Deserializer<'de>>(field: D) -> Result<Option<u64>, D::Error> {
+    let parsed = Option::<f64>::deserialize(field)?.map(|number| number.to_string().parse::<u64>());
+    parsed.transpose().map_err(|_| D::Error::custom("expected a whole number that is not negative, or null"))
+}
+
 /// Combines [`present`] and [`amount`].
 pub(crate) fn present_amount<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Option<u64>>, D::Error> {
     amount(field).map(Some)

@@ -13,7 +13,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
 use crate::callers::{Admin, Owner};
-use crate::input::{AccountPath, Body};
+use crate::input::{AccountPath, Body, whole_number};
 use crate::problem::Problem;
 use crate::routes::Routes;
 use crate::views::Time;
@@ -38,10 +38,12 @@ pub(crate) struct DeletedFilter {
     /// Only the message with this `uid`.
     #[schema(minimum = 1)]
     #[param(minimum = 1)]
+    #[serde(default, deserialize_with = "whole_number")]
     uid: Option<u64>,
     /// For the next page of a search: `latest` has only messages with a lower `uid`. A restore refuses it.
     #[schema(minimum = 1)]
     #[param(minimum = 1)]
+    #[serde(default, deserialize_with = "whole_number")]
     below_uid: Option<u64>,
 }
 
