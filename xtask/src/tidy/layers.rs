@@ -160,7 +160,13 @@ mod tests {
                             | "encryption"
                     ) | (
                         _,
-                        "trace-context" | "audit" | "log-lines" | "throttle" | "bulkhead" | "http-server"
+                        "trace-context"
+                            | "audit"
+                            | "bounded-file"
+                            | "log-lines"
+                            | "throttle"
+                            | "bulkhead"
+                            | "http-server"
                     ) | ("data-dir", "host")
                         | ("topology" | "mailstore-engine", "mailstore")
                         | ("sieve", "mail-message")

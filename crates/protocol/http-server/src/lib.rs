@@ -250,7 +250,7 @@ mod tests {
         for (held_minutes, expected_minutes) in [(1, 5), (60, 65)] {
             let long_response = RwLock::new(());
             let held = long_response.read().await;
-            let began = Instant::now();
+            let began = tokio::time::Instant::now();
             let respond = async move {
                 sleep(Duration::from_mins(held_minutes)).await;
                 drop(held);

@@ -50,8 +50,8 @@ async fn new_leader_reads_each_account_once_for_all_queues() {
     // More than two pages.
     let many = reads_after_a_restart(600).await;
     let each: [u64; 3] = std::array::from_fn(|index| (many[index] - few[index]) / 600);
-    // The single rows are the state of the slot and what the eight kinds look at, which is the counters for four of them.
-    assert_eq!(each, [1, 1, 12]);
+    // The single rows are the state of the slot and what the eight kinds look at, which is the counters for five of them.
+    assert_eq!(each, [1, 1, 13]);
 }
 
 #[tokio::test(start_paused = true)]
