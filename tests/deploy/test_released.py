@@ -169,7 +169,9 @@ def check_mail(port: int, old: dict[str, Any], *, restored: bool = False) -> Non
             continue
         client = login(port, user)
         assert sorted(line.decode() for line in client.list()[1]) == old[user]["tree"]
-        assert sorted(line.decode() for line in client.lsub()[1]) == old[user]["subscribed"]
+        # A member is subscribed to every mailbox of the account.
+        joined = {"()" + line.partition(")")[2] for line in old[user]["tree"] if f"Other Users/{DESK}/" in line}
+        assert sorted(line.decode() for line in client.lsub()[1]) == sorted({*old[user]["subscribed"], *joined})
         for name, mailbox in old[user]["mailboxes"].items():
             if restored and name == "Unread":
                 assert client.select(name, readonly=True)[1] == [str(len(mailbox["messages"])).encode()]
