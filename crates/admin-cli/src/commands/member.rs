@@ -64,20 +64,40 @@ pub(crate) async fn run(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let account = &command.account().account;
-    let changed = match command {
+    match command {
         MemberCommand::List(_) => {
             let views = service.member_list(account).await?.into_iter().map(view);
             return list_all(views, COLUMNS, row, format, console);
         }
         MemberCommand::Add(arguments) => {
-            service.member_change(account, arguments.members.clone(), Vec::new()).await
+            service.member_change(account, arguments.members.clone(), Vec::new()).await?;
         }
-        MemberCommand::Remove(arguments) => {
-            service.member_change(account, Vec::new(), arguments.members.clone()).await
-        }
-    };
-    changed?;
+        MemberCommand::Remove(arguments) => remove(account, &arguments.members, service, console).await?,
+    }
     confirm(format, console, &format!("Changed the members of {}.", named(account)))
+}
+
+/// Removes members, and names those whom the account's forward still reaches, as it may after the conversion of a team address.
+async fn remove(
+    account: &AccountSelector,
+    members: &[Address],
+    service: &dyn Administration,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let targets = service.account_show(account).await?.forwarding.forward.targets;
+    service.member_change(account, Vec::new(), members.to_vec()).await?;
+    let name = named(account);
+    for target in &targets {
+        if members.contains(&target.address) && !target.binding.is_inactive() {
+            // A failure to print a warning does not fail the command.
+            let _ = writeln!(
+                console.errors,
+                "facteur: warning: {} still gets new mail through the forward of {name}; see `facteur forward show {name}`",
+                target.address
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Converts a user's account, and says what has ended.

@@ -93,7 +93,10 @@ async fn secure(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let is_given = secret.password_stdin || secret.hash.is_some();
-    let is_needed = is_given || !service.account_inventory(account).await?.has_external_password;
+    // A password would give a shared account a login.
+    let is_needed = is_given
+        || !(service.account_inventory(account).await?.has_external_password
+            || service.account_show(account).await?.account.is_shared());
     let secret = is_needed.then(|| password::secret(secret, console)).transpose()?;
     let mut ended = service.account_secure(account, secret.clone()).await.map_err(|error| match &secret {
         Some(secret) => explain_secret_error(error, secret),

@@ -18,7 +18,7 @@ use mailstore::members::{
 use mailstore::ports::{AccountSelector, RecipientRefusal};
 use mailstore::query::AccountInfo;
 use mailstore::support::{
-    Actor, Attribution, HistoryItem, HistoryKind, Inventory, Party, SupportCommand, clipped,
+    Actor, Attribution, HistoryItem, HistoryKind, Inventory, InventoryKind, Party, SupportCommand, clipped,
 };
 use mailstore::target::{Binding, BoundTargets};
 use mailstore::{AccountId, Refusal, Rejection, Reply, StoreError};
@@ -322,10 +322,25 @@ impl AccountRouter {
             return Ok(Successor::Forward);
         }
         match reach {
-            Reach::Member(..) if needs_copies => Ok(Successor::MemberAndForward(holder.id, holder.address)),
-            Reach::Member(..) => Ok(Successor::Member(holder.id, holder.address)),
+            Reach::Member(..) => {
+                if needs_copies || self.script_passes_mail_on(account).await? {
+                    Ok(Successor::MemberAndForward(holder.id, holder.address))
+                } else {
+                    Ok(Successor::Member(holder.id, holder.address))
+                }
+            }
             Reach::Account(_) | Reach::Elsewhere | Reach::Unknown | Reach::Nobody => Err(NO_LOOKUP),
         }
+    }
+
+    /// Returns whether an account's active script may redirect or notify. Webmail such as Roundcube stores a forward as a script.
+    async fn script_passes_mail_on(&self, account: AccountId) -> Result<bool, StoreError> {
+        let inventory = self.at_leader(account, |node| async move { node.inventory(account).await });
+        let items = Box::pin(inventory).await?.items;
+        Ok(items.iter().any(|item| {
+            item.kind() == InventoryKind::ActiveScript
+                && (item.has_unknown_targets || !item.targets.is_empty())
+        }))
     }
 }
 

@@ -22,7 +22,7 @@ use simulation::log_in;
 
 use crate::customers::Site;
 use crate::domains::{configure, domain};
-use crate::filtering::deliver_to;
+use crate::filtering::{activate, deliver_to};
 use crate::sharing_fixture::{ADA, ImapClient, PROXY, TwoUsers, adas};
 use crate::slots_fixture::until;
 use crate::support::{PASSWORD, address, by_address, leader_of, mail, messages_at_most};
@@ -424,6 +424,21 @@ async fn conversion_cuts_off_nobody_behind_a_target() {
     assert_eq!(members, [format!("{ANNA} active"), format!("{BEN} active")]);
     assert_eq!(office.send("A", &[INFO]).await, [DeliveryOutcome::Done]);
     assert_eq!(office.stored(&[INFO, ANNA, BEN, SUPPORT]).await, [1, 0, 1, 1]);
+    assert_eq!(office.smarthost.recipients(), [OUTSIDE]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn conversion_keeps_the_copy_that_a_script_redirects() {
+    let mut office = Office::new().await;
+    let router = office.router.clone();
+    for (user, script) in [(ANNA, "keep;".to_owned()), (BEN, format!("redirect \"{OUTSIDE}\"; keep;"))] {
+        let mut session = office.world.session(user, PASSWORD).await.expect("a login");
+        activate(&mut session, &script).await;
+    }
+    office.team(INFO, &[ANNA, BEN]).await.expect("a team");
+    office.served(router.team_convert(&by_address(INFO))).await.expect("converted");
+    assert_eq!(office.send("A", &[INFO]).await, [DeliveryOutcome::Done]);
+    assert_eq!(office.stored(&[INFO, ANNA, BEN]).await, [1, 0, 1]);
     assert_eq!(office.smarthost.recipients(), [OUTSIDE]);
 }
 
