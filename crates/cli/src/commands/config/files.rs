@@ -33,6 +33,8 @@ const REQUIRED_SECRETS: [&str; 9] = [
     "submission.srs_secret_file",
     "webhook.secret_file",
 ];
+/// The other settings whose files the server reads as a secret.
+const OTHER_SECRETS: [&str; 3] = ["backup.key_file", "rspamd.password_file", "sql.password_file"];
 
 /// The context of the file checks.
 pub struct FileCheck<'a> {
@@ -178,6 +180,11 @@ impl FileCheck<'_> {
             } else if let Some(file) = file
                 && REQUIRED_SECRETS.contains(&setting)
                 && let Err(failure) = options::read_required_secret(setting, file)
+            {
+                found.push(failure.lines().join("; "));
+            } else if let Some(file) = file
+                && OTHER_SECRETS.contains(&setting)
+                && let Err(failure) = options::read_secret(setting, file)
             {
                 found.push(failure.lines().join("; "));
             }
@@ -370,12 +377,13 @@ mod tests {
         assert!(expiries[1].starts_with(&format!("certificate {path}/ca.pem: expires on ")));
     }
 
-    /// Returns the problems with these settings. `DIR` stands for a directory that holds a single file.
+    /// Returns the problems with these settings. `DIR` stands for a directory that holds an empty file, and one in UTF-16.
     fn problems(assignments: &[(&str, &str)]) -> Vec<String> {
         tls::init();
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().display().to_string();
         fs::write(directory.path().join("file"), "").expect("written");
+        fs::write(directory.path().join("wide"), "k\0e\0y\0").expect("written");
         let data = ("server.data_dir", "DIR/data/mail");
         let assignments = std::iter::once(&data).chain(assignments);
         let assignments = assignments.map(|(key, value)| (*key, value.replace("DIR", &path)));
@@ -401,6 +409,18 @@ mod tests {
             ("listen.admin_socket", "DIR/admin.sock"),
         ];
         assert_eq!(problems(&writable), none);
+    }
+
+    #[test]
+    fn secret_in_another_encoding_is_reported() {
+        for (service, setting) in [
+            (("backup.destination", "DIR/backup"), "backup.key_file"),
+            (("rspamd.url", "http://127.0.0.1:11334"), "rspamd.password_file"),
+        ] {
+            let reported = problems(&[service, (setting, "DIR/wide")]);
+            let names_cause = |line: &String| line.contains(setting) && line.contains("UTF-16");
+            assert!(reported.iter().any(names_cause), "{reported:#?}");
+        }
     }
 
     #[test]
