@@ -10,8 +10,8 @@ use jiff::civil::Date;
 
 use crate::text::Text;
 
-const NOTATIONS: &str =
-    "%d.%m.%Y %d.%m.%y %d/%m/%Y %d/%m/%y %m/%d/%Y %-m/%-d/%Y %-m/%-d/%y %d-%m-%Y %Y/%m/%d %d-%b-%y";
+const NOTATIONS: &str = "%d.%m.%Y %d.%m.%y %-d.%-m.%Y %d/%m/%Y %d/%m/%y %m/%d/%Y %-m/%-d/%Y %-m/%-d/%y \
+    %d-%m-%Y %Y/%m/%d %d-%b-%y %d %B %Y %B %-d, %Y";
 
 /// Writes the rows of a spreadsheet, each followed by the notations of the dates that no earlier row has.
 pub(crate) fn push_rows(rows: &str, text: &mut Text<'_>) -> io::Result<()> {

@@ -7,6 +7,7 @@ use office_oxide::doc::DocError;
 use office_oxide::options::{Damage, ParseOptions};
 use office_oxide::ppt::PptError;
 use office_oxide::xls::XlsError;
+use office_oxide::xlsx::{CellValue, XlsxDocument};
 use office_oxide::{Document, DocumentFormat, OfficeError};
 
 use crate::text::Text;
@@ -19,6 +20,9 @@ const STREAMS: [(&str, DocumentFormat); 4] = [
     ("Book", DocumentFormat::Xls),
     ("PowerPoint Document", DocumentFormat::Ppt),
 ];
+
+/// Maximum length of a number format in Excel.
+const PADDED_DIGITS_MAX: usize = 255;
 
 /// Reads a compound file (MS-CFB), which holds a binary format, an encrypted package, or something that is no document.
 pub(crate) fn read_compound_file(file: Vec<u8>, text: &mut Text<'_>) -> io::Result<()> {
@@ -55,8 +59,32 @@ pub(crate) fn read(file: Vec<u8>, format: DocumentFormat, text: &mut Text<'_>) -
     } else {
         text.push(&document.plain_text())?;
     }
+    if let Some(workbook) = document.as_xlsx() {
+        push_padded_numbers(workbook, text)?;
+    }
     text.flush()?;
     if lacks_part(&document) { Err(damaged("a part is unreadable")) } else { Ok(()) }
+}
+
+/// Writes the numbers that a format such as `00000` shows with leading zeros, as in postal codes. `office_oxide` omits the zeros.
+fn push_padded_numbers(workbook: &XlsxDocument, text: &mut Text<'_>) -> io::Result<()> {
+    let Some(styles) = &workbook.styles else {
+        return Ok(());
+    };
+    for cell in workbook.worksheets.iter().flat_map(|sheet| &sheet.rows).flat_map(|row| &row.cells) {
+        if let CellValue::Number(number) = &cell.value
+            && let Some(code) = cell.style_index.and_then(|style| styles.number_format_for(style))
+            && (2..=PADDED_DIGITS_MAX).contains(&code.len())
+            && code.bytes().all(|byte| byte == b'0')
+        {
+            let padded = format!("{number:0width$.0}", width = code.len());
+            if padded.starts_with('0') {
+                text.push(&padded)?;
+                text.end_word();
+            }
+        }
+    }
+    Ok(())
 }
 
 fn lacks_part(document: &Document) -> bool {

@@ -121,6 +121,20 @@ fn cells_are_read_as_they_are_shown() {
     for date in ["15.03.2026", "15/03/2026", "3/15/2026", "15-Mar-26"] {
         assert_eq!(text.split(' ').filter(|word| *word == date).count(), 1, "{date} in {text}");
     }
+    assert!(text.contains("15 March 2026") && text.contains("March 15, 2026"), "{text}");
+}
+
+#[test]
+fn number_keeps_the_leading_zeros_of_its_format() {
+    let file = xlsx(r#"<row><c s="2"><v>1067</v></c><c s="2"><v>80331</v></c></row>"#);
+    let mut parts = Vec::new();
+    for (name, _) in zip_file::parts(&file).expect("a ZIP file") {
+        let part = zip_file::open_part(&file, &name).expect("readable").expect("listed");
+        let xml = std::io::read_to_string(part).expect("text");
+        parts.push((name, xml.replace(r"dd\.mm\.yyyy", "00000")));
+    }
+    let parts: Vec<(&str, &str)> = parts.iter().map(|(name, xml)| (name.as_str(), xml.as_str())).collect();
+    assert_eq!(text_of(&zip(&parts)), "Sheet 1067 80331 01067");
 }
 
 #[test]

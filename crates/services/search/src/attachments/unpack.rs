@@ -54,7 +54,13 @@ pub(super) fn unpack(
 fn plain_text(bytes: &[u8], charset: &[u8]) -> Item {
     // A character of UTF-16 may be twice as large as in the extract.
     let start = &bytes[..bytes.len().min(2 * DOCUMENT_TEXT_BYTES_MAX)];
-    let charset: &[u8] = if is_utf16(bytes) { b"utf-16" } else { charset };
+    let charset: &[u8] = if is_utf16(bytes) {
+        b"utf-16"
+    } else if charset.is_empty() {
+        xml_encoding(bytes).unwrap_or_default()
+    } else {
+        charset
+    };
     let mut decoder = TextDecoder::for_html(TransferEncoding::Identity, charset);
     let mut text = String::new();
     decoder.push(start, &mut text);
@@ -66,6 +72,14 @@ fn plain_text(bytes: &[u8], charset: &[u8]) -> Item {
         text = unescaped.into_owned();
     }
     Item::Text(text, if start.len() < bytes.len() { Some(Omission::TextLimit) } else { None })
+}
+
+/// Returns the encoding that an XML file declares, unless the file is valid UTF-8: programs often convert a file and keep its declaration.
+fn xml_encoding(file: &[u8]) -> Option<&[u8]> {
+    let declaration = file.strip_prefix(b"<?xml")?.split(|byte| *byte == b'>').next()?;
+    let at = memchr::memmem::find(declaration, b"encoding")?;
+    let label = declaration[at..].split(|byte| matches!(byte, b'"' | b'\'')).nth(1)?;
+    std::str::from_utf8(file).is_err().then_some(label)
 }
 
 fn unpack_mail(bytes: Bytes, is_whole: bool, depth: usize, items: &mut Vec<Item>) -> Result<(), StoreError> {
@@ -115,5 +129,22 @@ impl ContentReader for AttachedMail {
     fn read(&self, _: BlobId, offset: u32, length: u32) -> Result<Bytes, StoreError> {
         let inside = |at: u32| (at as usize).min(self.bytes.len());
         Ok(self.bytes.slice(inside(offset)..inside(offset.saturating_add(length))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn xml_is_read_in_its_declared_encoding() {
+        for (label, word) in [("windows-1251", &b"\xc0\xea\xf2"[..]), ("utf-16", "Акт".as_bytes())] {
+            let start = format!(r#"<?xml version="1.0" encoding="{label}"?><a>"#);
+            let file = [start.as_bytes(), word, &b"</a>"[..]].concat();
+            assert!(
+                matches!(plain_text(&file, b""), Item::Text(text, None) if text.contains("Акт")),
+                "{label}"
+            );
+        }
     }
 }
