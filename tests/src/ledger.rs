@@ -11,9 +11,9 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use crate::cluster::Cluster;
-use crate::figures::percentile;
 use crate::imap::Status;
 use crate::server::PASSWORD;
+use crate::statistics::percentile;
 use crate::{Access, Imap, Program, Scratch, Server, lmtp, log, mail, wait};
 
 /// Accounts per command, so that none reaches the harness's time limit, and the number of concurrent commands.
@@ -101,7 +101,8 @@ impl Ledger {
     }
 
     /// Describes the operations since the last call.
-    pub(crate) fn take_figures(&self) -> String {
+    #[must_use]
+    pub fn take_figures(&self) -> String {
         let operations = std::mem::take(&mut *self.shared.operations.lock().expect("no panic"));
         let failed = operations.iter().filter(|(_, succeeded)| !succeeded).count();
         let mut times = Vec::from_iter(operations.into_iter().map(|(time, _)| time));

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use crate::cluster::{Cluster, Plan};
-use crate::comparison::variant::lift_limits;
 use crate::disk::{Disk, FileSystem};
 use crate::network::Party;
+use crate::server::lift_limits;
 use crate::{Scratch, Server, ServerOptions, wait};
 
 const RESERVE_BYTES: u64 = 24 << 20;
@@ -29,7 +29,8 @@ pub fn cluster_on(disks: &[Disk], adjust: impl Fn(ServerOptions) -> ServerOption
 }
 
 /// Puts a storage node on a small disk.
-pub(crate) fn on_disk(options: ServerOptions, disk: &Disk) -> ServerOptions {
+#[must_use]
+pub fn on_disk(options: ServerOptions, disk: &Disk) -> ServerOptions {
     options
         .slow_elections()
         .data(&disk.path().join("data"))
@@ -45,7 +46,8 @@ pub fn spare_bytes(disk: &Disk) -> u64 {
 }
 
 /// Returns the used share of each disk in percent, from the output of `layout plan`.
-pub(crate) fn shares(plan: &Value) -> BTreeMap<String, u64> {
+#[must_use]
+pub fn shares(plan: &Value) -> BTreeMap<String, u64> {
     let share = |node: &Value| Some((node["node"].as_str()?.to_owned(), node["used_percent"].as_u64()?));
     plan["nodes"].as_array().into_iter().flatten().filter_map(share).collect()
 }

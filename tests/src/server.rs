@@ -7,8 +7,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 
-pub use options::ServerOptions;
 pub(crate) use options::test_engine;
+pub use options::{ServerOptions, lift_limits};
 use rustix::process::Signal;
 
 use crate::certificates::Certificates;
@@ -273,7 +273,7 @@ impl Server {
     }
 
     /// Returns an admin command for it, which has not been started.
-    pub(crate) fn admin_command(&self, arguments: &[&str]) -> Program {
+    pub fn admin_command(&self, arguments: &[&str]) -> Program {
         Program::new(binary::path())
             .arguments(["--config".as_ref(), self.config_path().as_os_str()])
             .arguments(arguments)

@@ -14,7 +14,7 @@ pub fn simulate(root: &Path, options: &[&str]) -> Result<()> {
     run::run(root, &program.to_string_lossy(), options)
 }
 
-/// Runs one of the tools in `tests/` against an optimised server; with `--dist`, against the one that is released.
+/// Runs one of the tools in `tests/` or `benches/` against an optimised server; with `--dist`, against the one that is released.
 pub fn tool(root: &Path, name: &str, options: &[&str]) -> Result<()> {
     let built = run::target(root).join("release");
     let (server, options) = match options {

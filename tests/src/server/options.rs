@@ -135,6 +135,16 @@ fn defaults(data: &Path, certificates: &Certificates) -> Vec<(&'static str, &'st
     settings
 }
 
+/// Raises the connection limits for a load that comes from one IP address, and whose idle sessions belong to one account.
+#[must_use]
+pub fn lift_limits(options: ServerOptions) -> ServerOptions {
+    options
+        .set("limits", "preauth_connections_per_ip_max", "10000")
+        .set("limits", "connections_per_user_and_ip_max", "10000")
+        .set("limits", "sessions_per_account_max", "10000")
+        .set("imap", "plaintext_on_loopback", "true")
+}
+
 /// Returns the table engine of a test's storage node as a TOML value. Half of all nodes get each; the test's name decides which.
 pub(crate) fn test_engine(node: usize) -> Option<&'static str> {
     test_name().map(|name| ["\"fjall\"", "\"sled\""][(name.len() + node) % 2])

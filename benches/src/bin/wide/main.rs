@@ -17,8 +17,8 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, ensure};
+use benchmarks::comparison::{interrupt_flag, machine};
 use clap::Parser;
-use cluster_tests::comparison::{interrupt_flag, machine};
 use cluster_tests::{binary, log};
 
 use crate::cpu::Reading;

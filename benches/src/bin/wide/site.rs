@@ -4,12 +4,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use benchmarks::comparison::variant::{Contender, account, dovecot_options};
 use cluster_tests::cluster::{Cluster, Plan};
-use cluster_tests::comparison::variant::{Contender, account, dovecot_options, lift_limits};
 use cluster_tests::dovecot::Dovecot;
 use cluster_tests::network::Party;
 use cluster_tests::ports::free_address;
-use cluster_tests::server::ACCOUNTS;
+use cluster_tests::server::{ACCOUNTS, lift_limits};
 use cluster_tests::{Access, Program, Scratch, Server, ServerOptions, binary};
 
 use crate::jobs::Setting;

@@ -5,7 +5,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
 use anyhow::{Context, bail, ensure};
-use cluster_tests::comparison::variant::{PASSWORD_HASH, account};
+use benchmarks::comparison::variant::{PASSWORD_HASH, account};
 use cluster_tests::jmap::Jmap;
 use cluster_tests::{Imap, lmtp, managesieve};
 use serde_json::{Map, Value, json};
