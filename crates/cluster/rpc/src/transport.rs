@@ -19,6 +19,9 @@ mod trace;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::io::BufReader;
+use tokio::net::TcpStream;
+
 pub use address_book::AddressBook;
 pub use cluster_check::{OwnCluster, Testimony};
 pub(crate) use dial::Connection;
@@ -35,10 +38,20 @@ pub(crate) use trace::{
 /// Maximum size of a received HTTP/2 frame. A chunk of a message fits into one.
 const FRAME_BYTES_MAX: u32 = 80 * 1024;
 
+/// Maximum size of one read from a socket. rustls asks for 4 KiB at a time, which alone would cost a chunk 16 system calls.
+const READ_BYTES_MAX: usize = 64 * 1024;
+
 /// Connect timeout. Bounds how long it takes to detect that a node is down.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// TLS handshake timeout on the accepting side.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The socket under a connection's TLS.
+type Socket = BufReader<TcpStream>;
+
+fn buffered(socket: TcpStream) -> Socket {
+    BufReader::with_capacity(READ_BYTES_MAX, socket)
+}
 
 /// How this process's connections are secured.
 #[derive(Clone)]

@@ -9,7 +9,7 @@ use mailstore::network::subscriber;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::HANDSHAKE_TIMEOUT;
+use super::{HANDSHAKE_TIMEOUT, Socket, buffered};
 
 /// Maximum number of pending handshakes per client address. Processes that share an address and start together stay
 /// below it; each handshake takes milliseconds.
@@ -21,7 +21,7 @@ const TOTAL_MAX: usize = 1024;
 pub(super) struct Handshakes {
     listener: TcpListener,
     cluster: Arc<tls::ClusterTls>,
-    running: JoinSet<Option<tls::TlsStream<TcpStream>>>,
+    running: JoinSet<Option<tls::TlsStream<Socket>>>,
     pending: Pending<AbortHandle>,
 }
 
@@ -35,7 +35,7 @@ impl Handshakes {
     /// # Errors
     ///
     /// Fails if `accept` fails. A failed handshake is logged where it runs.
-    pub(super) async fn next(&mut self) -> io::Result<tls::TlsStream<TcpStream>> {
+    pub(super) async fn next(&mut self) -> io::Result<tls::TlsStream<Socket>> {
         loop {
             tokio::select! {
                 accepted = self.listener.accept() => {
@@ -56,7 +56,7 @@ impl Handshakes {
 
     fn begin(&mut self, socket: TcpStream, from: SocketAddr) {
         let cluster = Arc::clone(&self.cluster);
-        let handshake = async move { cluster.accept(socket, from, HANDSHAKE_TIMEOUT).await.ok() };
+        let handshake = async move { cluster.accept(buffered(socket), from, HANDSHAKE_TIMEOUT).await.ok() };
         let task = self.running.spawn(handshake);
         self.pending.retain(|handshake| !handshake.is_finished());
         if let Some((network, oldest)) = self.pending.add(subscriber(from.ip()), task) {

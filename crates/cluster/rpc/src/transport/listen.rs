@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
+use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic::transport::Server;
@@ -18,7 +18,7 @@ use super::backoff::with_backoff;
 use super::coalesce::Coalescing;
 use super::handshakes::Handshakes;
 use super::roles::Identity;
-use super::{Members, RpcError, Transport};
+use super::{Members, RpcError, Socket, Transport};
 
 /// Maximum number of concurrent streams per connection. A client in the middle of a SASL exchange keeps an idle stream open, so
 /// this is above the number of clients of any proxy: a lower limit would let them block all other calls.
@@ -128,7 +128,7 @@ impl Listener {
 
 /// An accepted connection.
 pub(crate) enum Connection {
-    Tls(Box<Coalescing<tls::TlsStream<TcpStream>>>),
+    Tls(Box<Coalescing<tls::TlsStream<Socket>>>),
     Unix(UnixStream),
 }
 
@@ -138,7 +138,7 @@ impl Connected for Connection {
     fn connect_info(&self) -> Option<Identity> {
         match self {
             Self::Tls(stream) => {
-                let address = stream.get_ref().transport().peer_addr().ok();
+                let address = stream.get_ref().transport().get_ref().peer_addr().ok();
                 let identity = stream.get_ref().peer_identity().cloned()?;
                 Some(Identity::Certified(identity, address.map(|address| address.ip())))
             }

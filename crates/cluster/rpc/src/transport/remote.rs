@@ -10,13 +10,13 @@ use tokio_util::either::Either;
 use super::address_book::AddressBook;
 use super::attempts::Attempts;
 use super::coalesce::Coalescing;
-use super::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, RpcError};
+use super::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, RpcError, Socket, buffered};
 use crate::links::{Detour, Tunnel};
 
 /// TLS handshake timeout on the dialing side. It leaves the peer its full handshake timeout even if it accepts late.
 pub(super) const DIAL_HANDSHAKE_TIMEOUT: Duration = HANDSHAKE_TIMEOUT.saturating_add(CONNECT_TIMEOUT);
 
-type Stream = Coalescing<tls::TlsStream<Either<TcpStream, Tunnel>>>;
+type Stream = Coalescing<tls::TlsStream<Either<Socket, Tunnel>>>;
 
 /// How a process is reached.
 #[derive(Clone)]
@@ -80,8 +80,8 @@ impl Remote {
         let socket = TcpStream::connect(&address).await?;
         // Otherwise Nagle's algorithm delays small requests.
         socket.set_nodelay(true)?;
-        let stream =
-            self.cluster.connect(Either::Left(socket), &address, &self.peer, DIAL_HANDSHAKE_TIMEOUT).await?;
+        let socket = Either::Left(buffered(socket));
+        let stream = self.cluster.connect(socket, &address, &self.peer, DIAL_HANDSHAKE_TIMEOUT).await?;
         if let Some(identity) = stream.peer_identity() {
             self.book.record_reached(identity.node.as_str(), &address);
         }
