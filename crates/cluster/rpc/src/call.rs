@@ -146,6 +146,8 @@ trait ErasedMessage: Send + Sync {
 
 impl<M: Message> ErasedMessage for M {
     fn encode_into(&self, buffer: &mut EncodeBuf<'_>) -> Result<(), prost::EncodeError> {
+        // Otherwise a field that follows a chunk makes the buffer grow, which copies the chunk again.
+        buffer.reserve(self.encoded_len());
         self.encode(buffer)
     }
 
