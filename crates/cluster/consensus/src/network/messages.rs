@@ -8,8 +8,8 @@ use openraft::raft::{
 use prost::{Message, Oneof};
 
 use crate::history::Lineage;
-use crate::types::{LogId, TypeConfig, Vote};
-use crate::wire::{self, DecodeError, WireLogId, WireVote};
+use crate::types::{Entry, LogId, TypeConfig, Vote};
+use crate::wire::{self, DecodeError, WireLogId, WirePayload, WireVote};
 
 #[derive(Clone, PartialEq, Message)]
 struct WireAppend {
@@ -29,8 +29,8 @@ struct WireAppend {
 struct WireEntry {
     #[prost(message, optional, tag = "1")]
     id: Option<WireLogId>,
-    #[prost(bytes = "bytes", tag = "2")]
-    payload: Bytes,
+    #[prost(message, optional, tag = "2")]
+    payload: Option<WirePayload>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -172,9 +172,9 @@ pub(super) struct VoteCall {
 }
 
 pub(super) fn encode_append(request: &AppendEntriesRequest<TypeConfig>, lineage: Lineage) -> Bytes {
-    let entry = |entry: &crate::types::Entry| WireEntry {
+    let entry = |entry: &Entry| WireEntry {
         id: Some(WireLogId::from(&entry.log_id)),
-        payload: wire::encode_payload(&entry.payload),
+        payload: Some(WirePayload::from(&entry.payload)),
     };
     let wire = WireAppend {
         vote: Some(WireVote::from(&request.vote)),
@@ -190,11 +190,10 @@ pub(super) fn decode_append(
     payload: Bytes,
 ) -> Result<(AppendEntriesRequest<TypeConfig>, Lineage), DecodeError> {
     let wire: WireAppend = wire::decode(payload, "an append request")?;
-    let entry = |entry: WireEntry| wire::decode_entry(entry.id.ok_or(MISSING)?, entry.payload);
     let request = AppendEntriesRequest {
         vote: required_vote(wire.vote)?,
         prev_log_id: wire.previous.map(LogId::from),
-        entries: wire.entries.into_iter().map(entry).collect::<Result<_, _>>()?,
+        entries: wire.entries.into_iter().map(required_entry).collect::<Result<_, _>>()?,
         leader_commit: wire.committed.map(LogId::from),
     };
     Ok((request, wire.lineage.unwrap_or_default()))
@@ -321,6 +320,10 @@ pub(super) fn required_vote(vote: Option<WireVote>) -> Result<Vote, DecodeError>
     vote.map(Vote::from).ok_or(MISSING)
 }
 
+fn required_entry(wire: WireEntry) -> Result<Entry, DecodeError> {
+    Ok(Entry { log_id: wire.id.ok_or(MISSING)?.into(), payload: wire.payload.ok_or(MISSING)?.try_into()? })
+}
+
 fn to_wire(id: &Option<LogId>) -> Option<WireLogId> {
     id.as_ref().map(WireLogId::from)
 }
@@ -329,7 +332,7 @@ fn to_wire(id: &Option<LogId>) -> Option<WireLogId> {
 mod tests {
     use super::*;
     use crate::ReplicaId;
-    use crate::types::{Command, Entry, EntryPayload, log_id};
+    use crate::types::{Command, EntryPayload, log_id};
 
     fn vote() -> Vote {
         Vote::new_committed(5, ReplicaId(2))
@@ -360,6 +363,16 @@ mod tests {
         ] {
             let encoded = encode_append_outcome(&outcome, last_of(&request));
             assert_eq!(decode_append_outcome(encoded, &request), Ok(outcome));
+        }
+    }
+
+    #[test]
+    fn entry_carries_the_bytes_of_its_log_record() {
+        for payload in [EntryPayload::Blank, EntryPayload::Normal(Command::new(Bytes::from_static(b"x")))] {
+            let mut as_bytes = Vec::new();
+            prost::encoding::bytes::encode(2, &wire::encode_payload(&payload), &mut as_bytes);
+            let entry = WireEntry { id: None, payload: Some(WirePayload::from(&payload)) };
+            assert_eq!(entry.encode_to_vec(), as_bytes);
         }
     }
 
