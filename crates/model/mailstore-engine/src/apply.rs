@@ -263,6 +263,7 @@ fn run_with_policy(
         guard::check(work, policy)?;
     }
     work.pacing = pacing::Pacing::of(work, command, policy);
+    work.keeps_scan_hints = policy.is_some_and(|policy| policy.keeps_scan_hints);
     if let Command::Emails(command) = command {
         // An edit of Emails is a series of IMAP commands, each of which passes through this function again.
         return emails::run(work, command, policy);

@@ -5,7 +5,7 @@
 //! | counters | applied index, log time, counters, usage | every entry |
 //! | profile | address, state, credentials, limits | administration |
 //! | name, *name* | mailbox id and subscription of a name | changes of the tree |
-//! | mailbox, *id* | one [`Mailbox`](mailstore::mailbox::Mailbox) | changes in it |
+//! | mailbox, *id* | one [`Mailbox`](mailstore::mailbox::Mailbox), and its last changed blocks | changes in it |
 //! | hot, *id*, *block* | flags and MODSEQs of 64 UIDs | STORE and all below |
 //! | fixed, *id*, *block* | records of 64 UIDs | APPEND, COPY, MOVE, EXPUNGE |
 //! | expunge log, *id*, *modseq* | UIDs removed by one command | EXPUNGE, MOVE |
@@ -72,6 +72,7 @@ pub(crate) mod address_index;
 pub(crate) mod aliases;
 pub(crate) mod block;
 pub(crate) mod body_keys;
+pub(crate) mod changed_blocks;
 pub(crate) mod domain;
 pub(crate) mod email_index;
 pub(crate) mod expunge_log;

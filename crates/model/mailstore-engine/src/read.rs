@@ -7,6 +7,7 @@ mod account;
 mod annotation;
 mod blobs;
 mod changes;
+mod counted;
 mod domain;
 mod drafts;
 mod email_index;
@@ -43,6 +44,7 @@ pub use annotation::{annotations, annotations_of_others};
 pub use blobs::{holds_message, live_blobs, state_hash};
 pub use changes::mailboxes;
 pub use changes::{changes, expunged, mailbox, mailbox_summary, mailbox_tree};
+pub use counted::{CountedFlag, counted_states};
 pub use domain::{
     domain, domain_addresses, domain_links, domain_members, domain_survey, has_address_index, named_domains,
 };
@@ -62,7 +64,7 @@ pub use inventory::{inventory, safeguards};
 pub(crate) use login::app_passwords_row;
 pub(crate) use login::last_use_row;
 pub use login::{app_passwords, last_login, last_use, login_rules};
-pub use messages::{messages, present_messages, states, with_records};
+pub use messages::{messages, present_messages, present_states, states, with_records};
 pub(crate) use offload::messages_where;
 pub use offload::{
     accepts_packs, has_stale_expunged, local_blobs, local_blobs_of_changes, messages_with,

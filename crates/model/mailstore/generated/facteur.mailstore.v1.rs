@@ -3265,6 +3265,9 @@ pub struct EntryPolicy {
     /// A grant leaves the entry of another account that had the same address.
     #[prost(bool, tag = "30")]
     pub keeps_former_holders: bool,
+    /// The rows that the entry writes keep the hints that spare later scans. Otherwise they lose them.
+    #[prost(bool, tag = "40")]
+    pub keeps_scan_hints: bool,
 }
 /// The Message-IDs in the header of a reply, each as the THREADID that it would name.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4762,6 +4765,9 @@ pub struct CountersRow {
     pub uid_validity_pace: ::core::option::Option<Pace>,
     #[prost(message, optional, tag = "102")]
     pub mailbox_pace: ::core::option::Option<Pace>,
+    /// An upper bound on the number of retained deleted mailboxes, if one is known.
+    #[prost(uint32, optional, tag = "110")]
+    pub deleted_mailboxes: ::core::option::Option<u32>,
 }
 /// The point from which the lower bound of a counter rises with time.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4872,6 +4878,26 @@ pub struct MailboxRow {
     /// The bound of UIDNEXT.
     #[prost(message, optional, tag = "4")]
     pub uid_pace: ::core::option::Option<Pace>,
+    /// Only large mailboxes have it.
+    #[prost(message, optional, tag = "5")]
+    pub changed_blocks: ::core::option::Option<ChangedBlocks>,
+}
+/// The blocks of 64 UIDs that have a message whose modification sequence is above the floor.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ChangedBlocks {
+    #[prost(uint64, tag = "1")]
+    pub floor: u64,
+    /// Ascending by number.
+    #[prost(message, repeated, tag = "2")]
+    pub blocks: ::prost::alloc::vec::Vec<ChangedBlock>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangedBlock {
+    #[prost(uint32, tag = "1")]
+    pub number: u32,
+    /// The highest modification sequence in the block.
+    #[prost(uint64, tag = "2")]
+    pub modseq: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Imports {

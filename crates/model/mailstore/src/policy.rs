@@ -52,6 +52,9 @@ pub struct EntryPolicy {
     pub keeps_unusual_logins: bool,
     /// Whether a grant leaves the entry of another account that had the same address.
     pub keeps_former_holders: bool,
+    /// Whether the rows that the entry writes keep the hints that spare later scans. Otherwise they lose them, as they do on a
+    /// replica whose version has no hints.
+    pub keeps_scan_hints: bool,
     /// Who or what caused the entry.
     pub attribution: Option<Box<Attribution>>,
     /// When the leader started, if nothing would tell it that its data has been put back from a copy. The counters that the entry
@@ -136,6 +139,7 @@ impl EntryPolicy {
             has_full_history: self.has_full_history,
             keeps_unusual_logins: self.keeps_unusual_logins,
             keeps_former_holders: self.keeps_former_holders,
+            keeps_scan_hints: self.keeps_scan_hints,
             attribution: None,
             started: self.started,
         }

@@ -18,6 +18,8 @@ impl FeatureLevel {
     pub const INVITATIONS: Self = Self(17);
     /// Members unsubscribe, and an account records which of them has sent. Two holders of an address have an ACL entry each.
     pub const SHARED_ACCOUNTS: Self = Self(17);
+    /// A large mailbox records where it has last changed, and an account how many deleted mailboxes it retains.
+    pub const SCAN_HINTS: Self = Self(17);
     /// A cluster balances and splits unless its settings say otherwise.
     pub const GROWTH_BY_DEFAULT: Self = Self(17);
     /// A server without a peer and a backup skips the numbers that a lost run may have assigned.

@@ -231,6 +231,7 @@ impl AccountStore {
             has_full_history: true,
             keeps_unusual_logins: true,
             keeps_former_holders: self.feature_level() >= FeatureLevel::SHARED_ACCOUNTS,
+            keeps_scan_hints: self.feature_level() >= FeatureLevel::SCAN_HINTS,
             started: self.unwitnessed_start(),
             clock: Some(if is_doubted { ClockTrust::Doubted } else { ClockTrust::Trusted }),
             ..self.options().policy.for_command(command, Some(origin))

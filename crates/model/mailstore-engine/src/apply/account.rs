@@ -90,6 +90,7 @@ fn empty_counters(time: Timestamp) -> Counters {
         modseq_pace: None,
         uid_validity_pace: None,
         mailbox_pace: None,
+        deleted_mailboxes: None,
     }
 }
 

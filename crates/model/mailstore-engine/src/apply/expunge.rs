@@ -5,10 +5,9 @@ use super::{Abort, virtual_mailbox};
 use crate::layout::expunge_log::{self, Expiry};
 use crate::layout::fixed::{EXPUNGED_CHUNK, Removed, encode_removed};
 use crate::layout::key;
-use crate::read;
+use crate::read::{self, CountedFlag};
 use mailstore::command::Expire;
 use mailstore::error::TableError;
-use mailstore::flags::SystemFlag;
 use mailstore::ids::{MailboxId, ModSeq, Uid};
 use mailstore::limits::{
     EXPIRED_MESSAGES_MAX, EXPUNGE_LOG_RANGES_MAX, EXPUNGE_LOG_ROWS_MAX, EXPUNGED_RECORDS_MAX,
@@ -39,9 +38,8 @@ pub(super) fn marked(
         let deleted = virtual_mailbox::deleted(work, id)?;
         marked = deleted.intersection(uids.unwrap_or(&all));
     } else if mailbox.deleted > 0 {
-        let states = work.select(id, uids.unwrap_or(&all))?;
-        let deleted = states.iter().filter(|state| state.flags.has(SystemFlag::Deleted));
-        marked = deleted.map(|state| state.uid).collect();
+        let deleted = read::counted_states(work.stored(), id, CountedFlag::Deleted, uids.unwrap_or(&all))?;
+        marked = deleted.iter().map(|state| state.uid).collect();
     }
     Ok(marked)
 }

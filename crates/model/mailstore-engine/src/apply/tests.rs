@@ -5,6 +5,7 @@ mod account;
 mod annotation;
 mod bounds;
 mod clock;
+mod costs;
 mod emails;
 mod expiry;
 mod imapsieve_event;

@@ -132,6 +132,12 @@ pub(super) fn delete_and_retain(
 
 /// Evicts the oldest records of deleted mailboxes so that one more fits.
 fn evict_oldest(work: &mut Workspace<'_>) -> Result<(), Abort> {
+    if let Some(count) = &mut work.counters.deleted_mailboxes
+        && (*count as usize) < DELETED_MAILBOXES_MAX
+    {
+        *count += 1;
+        return Ok(());
+    }
     let mut known = Vec::new();
     let range = key::deleted_mailboxes();
     work.stored().scan(&range.start, &range.end, &mut |key, _| {
@@ -139,6 +145,7 @@ fn evict_oldest(work: &mut Workspace<'_>) -> Result<(), Abort> {
         true
     })?;
     let surplus = (known.len() + 1).saturating_sub(DELETED_MAILBOXES_MAX);
+    work.counters.deleted_mailboxes = u32::try_from(known.len() + 1 - surplus).ok();
     known.into_iter().take(surplus).for_each(|key| work.delete(key));
     Ok(())
 }

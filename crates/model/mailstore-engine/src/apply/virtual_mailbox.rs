@@ -10,9 +10,9 @@ use super::{Abort, copy_move, keywords, rights, undelete};
 use crate::layout::key;
 use crate::layout::virtual_mailbox::MessageLocation;
 use crate::layout::virtual_mailbox::VirtualMailboxRow;
-use crate::read;
+use crate::read::{self, CountedFlag};
 use mailstore::error::{Rejection, TableError};
-use mailstore::flags::{FlagBits, SystemFlag};
+use mailstore::flags::FlagBits;
 use mailstore::ids::{MailboxId, ModSeq, Uid};
 use mailstore::limits::{COMMAND_MESSAGES_MAX, VIRTUAL_MAILBOXES_MAX};
 use mailstore::message::{EmailId, MessageRecord, MessageState};
@@ -206,11 +206,8 @@ pub(super) fn deleted(work: &mut Workspace<'_>, id: MailboxId) -> Result<UidSet,
     let mut links = SourceRefs::of(id);
     let mut deleted = BTreeSet::new();
     for mailbox in sources {
-        if !mailbox_exists(work, mailbox)? || work.mailbox(mailbox)?.mailbox.deleted == 0 {
-            continue;
-        }
-        let states = work.select(mailbox, &UidSet::range(Uid::MIN, Uid::MAX))?;
-        for state in states.iter().filter(|state| state.flags.has(SystemFlag::Deleted)) {
+        let all = UidSet::range(Uid::MIN, Uid::MAX);
+        for state in read::counted_states(work.stored(), mailbox, CountedFlag::Deleted, &all)? {
             let uid = state.uid;
             deleted.extend(links.shown(work, MessageLocation { mailbox, uid })?);
         }

@@ -9,6 +9,7 @@ use super::imapsieve_event::Trigger;
 use super::keywords::KeywordUsage;
 use super::pacing::{self, Pacing};
 use super::webhook::journal::Journal;
+use crate::layout::changed_blocks::ChangedBlocks;
 use crate::layout::fixed::FixedBlock;
 use crate::layout::hot::HotBlock;
 use crate::layout::key::{self, KeyRange};
@@ -22,6 +23,9 @@ use mailstore::name::MailboxName;
 use mailstore::policy::Origin;
 use mailstore::script::TrackingKey;
 use mailstore::time::Timestamp;
+
+/// A mailbox with fewer messages is scanned about as quickly as its changed blocks are looked up.
+const HINTED_MESSAGES_MIN: u32 = 256;
 
 /// A cached row with a dirty flag.
 struct Cached<T> {
@@ -63,6 +67,8 @@ pub(super) struct Workspace<'a> {
     pub(super) records_release: bool,
     /// Whether a grant leaves the entry of another account that had the same address.
     pub(super) keeps_former_holders: bool,
+    /// Whether the rows that the entry writes keep the hints that spare later scans.
+    pub(super) keeps_scan_hints: bool,
     /// Whether the entry's time may be wrong, so that nothing expires.
     pub(super) is_clock_doubted: bool,
     /// Whether the entry is of feature level 13, where a takeover keeps what its remedies need.
@@ -178,6 +184,7 @@ impl<'a> Workspace<'a> {
             is_discarding: false,
             records_release: false,
             keeps_former_holders: false,
+            keeps_scan_hints: false,
             is_clock_doubted: false,
             has_remedies: false,
             keeps_expunged: false,
@@ -439,6 +446,33 @@ impl<'a> Workspace<'a> {
         events.into_iter().map(event).collect()
     }
 
+    /// Updates or drops the hints in the rows that the entry writes.
+    fn update_scan_hints(&mut self) {
+        if !self.keeps_scan_hints {
+            self.counters.deleted_mailboxes = None;
+        }
+        debug_assert!(
+            self.hot
+                .iter()
+                .filter(|(_, block)| block.changed)
+                .all(|((id, _), _)| { self.mailboxes.get(id).is_none_or(|mailbox| mailbox.changed) })
+        );
+        for (id, slot) in self.mailboxes.iter_mut().filter(|(_, slot)| slot.changed) {
+            let row = &mut slot.value;
+            if !self.keeps_scan_hints || row.mailbox.messages < HINTED_MESSAGES_MIN {
+                row.changed_blocks = None;
+                continue;
+            }
+            let changed =
+                row.changed_blocks.get_or_insert(ChangedBlocks::starting_at(row.mailbox.highest_modseq));
+            for ((_, number), block) in self.hot.range((*id, 0)..=(*id, u32::MAX)) {
+                if block.changed {
+                    changed.record(*number, block.value.highest());
+                }
+            }
+        }
+    }
+
     /// Returns the buffered writes.
     pub(super) fn finish(mut self) -> Changes {
         if self.purged {
@@ -448,6 +482,7 @@ impl<'a> Workspace<'a> {
             let changed = self.mailboxes.values_mut().filter(|slot| slot.changed);
             pacing::follow(&mut self.counters, self.profile.created, changed.map(|slot| &mut slot.value));
         }
+        self.update_scan_hints();
         let rows = &mut self.changes.rows;
         rows.push((key::COUNTERS.to_vec(), Some(self.counters.encode())));
         if self.stored_profile.as_ref() != Some(&self.profile) {

@@ -52,9 +52,25 @@ impl HotBlock {
         taken.collect()
     }
 
+    /// Returns the highest modification sequence; zero if the block is empty.
+    pub(crate) fn highest(&self) -> ModSeq {
+        self.states.iter().map(|state| state.modseq).max().unwrap_or_default()
+    }
+
+    /// Returns whether a row has a message with matching flags, without decoding its messages.
+    pub(crate) fn has_flags(bytes: &[u8], is_match: impl Fn(FlagBits) -> bool) -> Result<bool, DecodeError> {
+        let mut reader = Reader::new(VERSION, bytes)?;
+        HotHeader::read(&mut reader)?;
+        for _ in 0..reader.number()? {
+            if is_match(FlagBits(reader.wide()?)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     pub(crate) fn encode(&self) -> Bytes {
-        let highest = self.states.iter().map(|state| state.modseq).max();
-        let highest = highest.unwrap_or_default();
+        let highest = self.highest();
         let mut writer = Writer::new(VERSION, 32 + 2 * self.states.len());
         writer.number(highest.0);
         Presence::of(self.states.iter().map(|state| state.uid)).write(&mut writer);

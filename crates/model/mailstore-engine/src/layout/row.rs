@@ -5,6 +5,7 @@ use mailstore::support::Safeguards;
 use prost::Message;
 use proto_convert::messages;
 
+use super::changed_blocks::ChangedBlocks;
 use super::import::ImportReservations;
 use super::pace::Pace;
 use mailstore::account::{Account, AccountState, Credentials, QuotaLimits, QuotaUsage, Restoration};
@@ -57,14 +58,14 @@ messages! {
         expunged_oldest, requests_oldest, requests_floor, requests_newest, transfers, transfer_newest, annotation_bytes,
         sharing_notices, sharers, grants, tracking_records, tracking_next_expiry, outgoing, outgoing_released,
         quota_warned, has_imapsieve_script, imapsieve_events, outgoing_at_takeover, removed_at, modseq_pace,
-        uid_validity_pace, mailbox_pace,
+        uid_validity_pace, mailbox_pace, deleted_mailboxes,
     }] => CountersRow {
         index, log_time, modseq, uid_validity, next_mailbox, mailboxes, subscriptions, special_uses, usage as Required,
         overdraft_bytes, overdraft_messages, expunged_records, expunged_oldest, requests_oldest, requests_floor,
         requests_newest, transfers, transfer_newest, annotation_bytes, sharing_notices, sharers, grants,
         tracking_records => memories, tracking_next_expiry => memory_next, outgoing, outgoing_released,
         quota_warned as Percent, has_imapsieve_script => has_occasion_script, imapsieve_events => occasions,
-        outgoing_at_takeover, removed_at, modseq_pace, uid_validity_pace, mailbox_pace,
+        outgoing_at_takeover, removed_at, modseq_pace, uid_validity_pace, mailbox_pace, deleted_mailboxes,
     };
     Profile [Self {
         id, address, state, credentials, credentials_version, limits, created, suspended, backend, restoration,
@@ -75,7 +76,7 @@ messages! {
         backend => home, restoration, domain_policy as NoneIfDefault, marks, unsettled_address, secured,
         secured_version, access_changed, recipients_per_hour,
     };
-    MailboxRow => MailboxRow { mailbox as Required, log_rows, log_ranges, imports as NoneIfDefault, uid_pace };
+    MailboxRow => MailboxRow { mailbox as Required, log_rows, log_ranges, imports as NoneIfDefault, uid_pace, changed_blocks };
     NameRow => NameRow { mailbox, subscribed };
     AddressRow => AddressRow { record as Required, index, log_time };
     RequestRow => RequestRow { sequence, created, outcome as Required };
@@ -134,6 +135,8 @@ pub(crate) struct Counters {
     pub(crate) modseq_pace: Option<Pace>,
     pub(crate) uid_validity_pace: Option<Pace>,
     pub(crate) mailbox_pace: Option<Pace>,
+    /// An upper bound on the number of retained deleted mailboxes, if one is known.
+    pub(crate) deleted_mailboxes: Option<u32>,
 }
 
 impl Counters {
@@ -223,12 +226,21 @@ pub(crate) struct MailboxRow {
     pub(crate) log_ranges: u32,
     pub(crate) imports: ImportReservations,
     pub(crate) uid_pace: Option<Pace>,
+    /// Only large mailboxes have it.
+    pub(crate) changed_blocks: Option<ChangedBlocks>,
 }
 
 impl MailboxRow {
     /// Returns the row of a new mailbox.
     pub(crate) fn of(mailbox: Mailbox) -> Self {
-        Self { mailbox, log_rows: 0, log_ranges: 0, imports: ImportReservations::default(), uid_pace: None }
+        Self {
+            mailbox,
+            log_rows: 0,
+            log_ranges: 0,
+            imports: ImportReservations::default(),
+            uid_pace: None,
+            changed_blocks: None,
+        }
     }
 
     pub(crate) fn encode(&self) -> Bytes {

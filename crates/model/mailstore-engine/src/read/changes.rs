@@ -81,6 +81,13 @@ pub fn mailboxes(rows: &dyn ReadRows) -> Result<Vec<Mailbox>, ReadError> {
 
 /// Returns one mailbox; `None` when there is none.
 pub fn mailbox(rows: &dyn ReadRows, mailbox: &MailboxRef) -> Result<Option<Mailbox>, ReadError> {
+    Ok(mailbox_row(rows, mailbox)?.map(|row| row.mailbox))
+}
+
+pub(super) fn mailbox_row(
+    rows: &dyn ReadRows,
+    mailbox: &MailboxRef,
+) -> Result<Option<MailboxRow>, ReadError> {
     let id = match mailbox {
         MailboxRef::Id(id) => Some(*id),
         MailboxRef::Name(name) => match rows.get(&key::name(name))? {
@@ -90,7 +97,7 @@ pub fn mailbox(rows: &dyn ReadRows, mailbox: &MailboxRef) -> Result<Option<Mailb
     };
     let Some(id) = id else { return Ok(None) };
     match rows.get(&key::mailbox(id))? {
-        Some(row) => Ok(Some(MailboxRow::decode(&row)?.mailbox)),
+        Some(row) => Ok(Some(MailboxRow::decode(&row)?)),
         None => Ok(None),
     }
 }
@@ -141,20 +148,27 @@ fn first_unseen(rows: &dyn ReadRows, mailbox: &Mailbox) -> Result<Option<u32>, R
     Ok(None)
 }
 
-/// Returns what changed in a mailbox after `since`; `None` if there is no such mailbox. Scans nothing if nothing
-/// changed, and otherwise the header of each block of 64 UIDs.
+/// Returns what changed in a mailbox after `since`; `None` if there is no such mailbox. Reads only the changed
+/// blocks of 64 UIDs if the mailbox still lists them, and otherwise the header of each block.
 pub fn changes(
     rows: &dyn ReadRows,
     reference: &MailboxRef,
     since: ModSeq,
 ) -> Result<Option<MailboxChanges>, ReadError> {
-    let Some(mailbox) = mailbox(rows, reference)? else {
+    let Some(MailboxRow { mailbox, changed_blocks, .. }) = mailbox_row(rows, reference)? else {
         return Ok(None);
     };
     let exact = since >= mailbox.expunge_floor;
     let mut changed = Vec::new();
     let mut present = UidSet::new();
-    if since < mailbox.highest_modseq || !exact {
+    if exact && let Some(blocks) = changed_blocks.and_then(|blocks| blocks.after(since)) {
+        for block in blocks {
+            let row = rows.get(&key::hot(mailbox.id, block))?.ok_or(DecodeError::Missing("changed block"))?;
+            changed.extend(
+                HotBlock::decode(block, &row)?.states.into_iter().filter(|state| state.modseq > since),
+            );
+        }
+    } else if since < mailbox.highest_modseq || !exact {
         let blocks = key::hot_blocks(mailbox.id, 0, u32::MAX);
         scan(rows, &blocks, &mut |key, value| {
             let block = key::block_in(key)?;

@@ -98,6 +98,22 @@ pub fn states(
     mailbox: MailboxId,
     uids: &UidSet,
 ) -> Result<Vec<MessageState>, ReadError> {
+    let mut states = present_states(rows, mailbox, uids)?;
+    let present: UidSet = states.iter().map(|state| state.uid).collect();
+    let removed = removed(rows, mailbox, &uids.difference(&present))?;
+    if !removed.is_empty() {
+        states.extend(removed.into_iter().map(|message| message.state));
+        states.sort_unstable_by_key(|state| state.uid);
+    }
+    Ok(states)
+}
+
+/// As [`states`], without those that have been expunged.
+pub fn present_states(
+    rows: &dyn ReadRows,
+    mailbox: MailboxId,
+    uids: &UidSet,
+) -> Result<Vec<MessageState>, ReadError> {
     let mut states = Vec::new();
     for (first, last) in block::runs(uids) {
         scan(rows, &key::hot_blocks(mailbox, first, last), &mut |key, value| {
@@ -105,12 +121,6 @@ pub fn states(
             states.extend(found.into_iter().filter(|state| uids.contains(state.uid)));
             Ok(true)
         })?;
-    }
-    let present: UidSet = states.iter().map(|state| state.uid).collect();
-    let removed = removed(rows, mailbox, &uids.difference(&present))?;
-    if !removed.is_empty() {
-        states.extend(removed.into_iter().map(|message| message.state));
-        states.sort_unstable_by_key(|state| state.uid);
     }
     Ok(states)
 }

@@ -12,11 +12,11 @@ use crate::threading::Lineage;
 messages! {
     EntryPolicy [Self {
         special_names, origin, has_wide_limits, records_release, has_complete_events, has_full_history,
-        keeps_former_holders,
+        keeps_former_holders, keeps_scan_hints,
         keeps_unusual_logins, events, lineages, history, attribution, clock, started, guard: Guard { modseq, conditions },
     }] => EntryPolicy {
         special_names, origin => is_from_user, has_wide_limits, records_release, has_complete_events, has_full_history,
-        keeps_former_holders,
+        keeps_former_holders, keeps_scan_hints,
         keeps_unusual_logins, events, lineages, history => history_seconds as Option<Seconds>,
         attribution as Option<Boxed>, clock => is_clock_doubted, modseq => expected_modseq, conditions, started,
     };

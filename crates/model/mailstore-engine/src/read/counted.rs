@@ -1,0 +1,81 @@
+//! The messages that a mailbox counts by their flags. The count tells when all of them have been found.
+
+use mailstore::flags::{FlagBits, SystemFlag};
+use mailstore::ids::MailboxId;
+use mailstore::mailbox::Mailbox;
+use mailstore::message::MessageState;
+use mailstore::query::MailboxRef;
+use mailstore::uid_set::UidSet;
+
+use super::ReadError;
+use super::changes::{mailbox_row, scan};
+use crate::layout::changed_blocks::ChangedBlocks;
+use crate::layout::hot::HotBlock;
+use crate::layout::{block, key};
+use crate::rows::ReadRows;
+
+/// A condition on flags for which each mailbox has a count.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum CountedFlag {
+    /// With `\Deleted`.
+    Deleted,
+    /// Without `\Seen`.
+    Unseen,
+}
+
+impl CountedFlag {
+    /// Returns how many messages of the mailbox meet the condition.
+    #[must_use]
+    pub fn count(self, mailbox: &Mailbox) -> u32 {
+        match self {
+            Self::Deleted => mailbox.deleted,
+            Self::Unseen => mailbox.unseen,
+        }
+    }
+
+    fn holds(self, flags: FlagBits) -> bool {
+        match self {
+            Self::Deleted => flags.has(SystemFlag::Deleted),
+            Self::Unseen => !flags.has(SystemFlag::Seen),
+        }
+    }
+}
+
+/// Returns the existing messages among `uids` that meet the condition, ascending by UID. Those have usually just arrived or been
+/// marked, so it reads the last changed blocks first, and scans only if they lack some.
+pub fn counted_states(
+    rows: &dyn ReadRows,
+    id: MailboxId,
+    flag: CountedFlag,
+    uids: &UidSet,
+) -> Result<Vec<MessageState>, ReadError> {
+    let Some(row) = mailbox_row(rows, &MailboxRef::Id(id))? else {
+        return Ok(Vec::new());
+    };
+    let count = flag.count(&row.mailbox) as usize;
+    let is_match = |state: &MessageState| flag.holds(state.flags);
+    let mut states = Vec::new();
+    for block in row.changed_blocks.into_iter().flat_map(ChangedBlocks::newest_first) {
+        if states.len() < count
+            && let Some(value) = rows.get(&key::hot(id, block))?
+        {
+            states.extend(HotBlock::decode(block, &value)?.states.into_iter().filter(is_match));
+        }
+    }
+    states.sort_unstable_by_key(|state| state.uid);
+    if states.len() < count {
+        states.clear();
+        for (first, last) in block::runs(uids) {
+            scan(rows, &key::hot_blocks(id, first, last), &mut |key, value| {
+                if HotBlock::has_flags(value, |flags| flag.holds(flags))? {
+                    states.extend(
+                        HotBlock::decode(key::block_in(key)?, value)?.states.into_iter().filter(is_match),
+                    );
+                }
+                Ok(states.len() < count)
+            })?;
+        }
+    }
+    states.retain(|state| uids.contains(state.uid));
+    Ok(states)
+}
