@@ -1,5 +1,6 @@
 //! A compact view of one mailbox's messages, updated incrementally.
 
+use crate::flags::SystemFlag;
 use crate::ids::{ModSeq, Uid};
 use crate::message::MessageState;
 use crate::query::{MailboxChanges, Vanished};
@@ -10,6 +11,26 @@ use crate::uid_set::UidSet;
 pub struct MailboxView {
     messages: Vec<MessageState>,
     modseq: ModSeq,
+    counts: FlagCounts,
+}
+
+/// The counts that a mailbox keeps of its messages' flags.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+struct FlagCounts {
+    unseen: usize,
+    deleted: usize,
+}
+
+impl FlagCounts {
+    fn add(&mut self, message: &MessageState) {
+        self.unseen += usize::from(!message.flags.has(SystemFlag::Seen));
+        self.deleted += usize::from(message.flags.has(SystemFlag::Deleted));
+    }
+
+    fn remove(&mut self, message: &MessageState) {
+        self.unseen -= usize::from(!message.flags.has(SystemFlag::Seen));
+        self.deleted -= usize::from(message.flags.has(SystemFlag::Deleted));
+    }
 }
 
 impl MailboxView {
@@ -23,6 +44,18 @@ impl MailboxView {
     #[must_use]
     pub fn messages(&self) -> &[MessageState] {
         &self.messages
+    }
+
+    /// Returns the number of messages without `\Seen`.
+    #[must_use]
+    pub fn unseen(&self) -> usize {
+        self.counts.unseen
+    }
+
+    /// Returns the number of messages with `\Deleted`.
+    #[must_use]
+    pub fn deleted(&self) -> usize {
+        self.counts.deleted
     }
 
     /// Returns the message with this UID.
@@ -56,18 +89,33 @@ impl MailboxView {
             return false;
         }
         match &changes.vanished {
-            Vanished::Exactly(gone) if gone.is_empty() => {}
-            Vanished::Exactly(gone) => self.messages.retain(|message| !gone.contains(message.uid)),
-            Vanished::AllBut { present } => {
-                self.messages.retain(|message| present.contains(message.uid));
-            }
+            Vanished::Exactly(gone) => self.remove(gone),
+            Vanished::AllBut { present } => self.remove(&self.uids().difference(present)),
         }
         self.merge(&changes.changed);
         self.modseq = changes.mailbox.highest_modseq.max(self.modseq);
         true
     }
 
+    /// Moves each of the remaining messages at most once, and examines none of them.
+    fn remove(&mut self, gone: &UidSet) {
+        // The places of the messages that have been removed so far.
+        let mut gap = 0_usize..0;
+        for (first, last) in gone.ranges() {
+            let rest = &self.messages[gap.end..];
+            let begin = gap.end + rest.partition_point(|message| message.uid < first);
+            let end = gap.end + rest.partition_point(|message| message.uid <= last);
+            self.messages[begin..end].iter().for_each(|message| self.counts.remove(message));
+            if !gap.is_empty() {
+                self.messages.copy_within(gap.end..begin, gap.start);
+            }
+            gap = (begin - gap.len())..end;
+        }
+        self.messages.drain(gap);
+    }
+
     fn merge(&mut self, changed: &[MessageState]) {
+        changed.iter().for_each(|message| self.counts.add(message));
         let last = self.messages.last().map(|message| message.uid);
         let known = changed.partition_point(|message| Some(message.uid) <= last);
         let (updated, added) = changed.split_at(known);
@@ -79,6 +127,7 @@ impl MailboxView {
             let found = if is_next { Ok(next) } else { self.find(state.uid) };
             match found {
                 Ok(index) => {
+                    self.counts.remove(&self.messages[index]);
                     self.messages[index] = *state;
                     next = index + 1;
                 }

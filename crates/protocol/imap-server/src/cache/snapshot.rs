@@ -12,10 +12,14 @@ use mailstore::view::MailboxView;
 use mailstore::{ModSeq, Uid, UidSet};
 use tokio::time::{Duration, Instant};
 
+use crate::session::selected::merged;
 use crate::session::sequence_map::SequenceMap;
 
 /// Bounds how long a snapshot can show changes that a rollback of all nodes has removed unnoticed.
 const AGE_MAX: Duration = Duration::from_hours(2);
+
+/// Number of last changed messages above which a snapshot forgets them. A session that is further behind examines all messages.
+const TOUCHED_MAX: u64 = 256;
 
 /// A mailbox's messages and their flags, as of one storage response.
 #[derive(Clone, Debug)]
@@ -24,6 +28,9 @@ pub(crate) struct Snapshot {
     view: MailboxView,
     sequence: Arc<SequenceMap>,
     first_unseen: Option<Uid>,
+    /// Includes every message that has changed after `touched_since`.
+    touched: UidSet,
+    touched_since: ModSeq,
     /// When all of the mailbox's messages were last read.
     loaded: Instant,
 }
@@ -36,7 +43,9 @@ impl Snapshot {
         complete.then(|| Self {
             mailbox: Arc::new(changes.mailbox.clone()),
             sequence: Arc::new(SequenceMap::new(&view.uids())),
-            first_unseen: first_unseen(&changes.mailbox, &view),
+            first_unseen: first_unseen(&view, Uid::MIN),
+            touched: UidSet::new(),
+            touched_since: view.modseq(),
             loaded: Instant::now(),
             view,
         })
@@ -65,6 +74,24 @@ impl Snapshot {
         self.first_unseen
     }
 
+    /// Returns the messages among `uids` that have changed after `since`, ascending by UID.
+    pub(crate) fn changed_since(&self, since: ModSeq, uids: &UidSet) -> Vec<MessageState> {
+        let candidates = self.candidates(since, uids);
+        let states = candidates.ranges().flat_map(|(first, last)| self.view.range(first, last));
+        states.filter(|state| state.modseq > since).copied().collect()
+    }
+
+    /// Returns those of `uids` that may have changed after `since`.
+    fn candidates(&self, since: ModSeq, uids: &UidSet) -> UidSet {
+        if since >= self.modseq() {
+            UidSet::new()
+        } else if since >= self.touched_since {
+            self.touched.intersection(uids)
+        } else {
+            uids.clone()
+        }
+    }
+
     /// Returns whether every place in the keyword table is in use.
     pub(crate) fn is_at_keyword_limit(&self) -> bool {
         let flags = self.view.messages().iter().map(|message| message.flags);
@@ -86,12 +113,9 @@ impl Snapshot {
 
     /// Returns whether the snapshot's messages agree with the counters of its mailbox.
     pub(crate) fn matches_counts(&self) -> bool {
-        let messages = self.view.messages();
-        let mailbox = &self.mailbox;
-        let count = |flag| messages.iter().filter(|message| message.flags.has(flag)).count();
-        messages.len() == mailbox.messages as usize
-            && messages.len() - count(SystemFlag::Seen) == mailbox.unseen as usize
-            && count(SystemFlag::Deleted) == mailbox.deleted as usize
+        self.view.messages().len() == self.mailbox.messages as usize
+            && self.view.unseen() == self.mailbox.unseen as usize
+            && self.view.deleted() == self.mailbox.deleted as usize
     }
 
     /// Updates a shared snapshot with a response that [`fits`](Self::fits). A response older than the snapshot is
@@ -102,21 +126,31 @@ impl Snapshot {
             return;
         }
         let snapshot = Arc::make_mut(shared);
-        let none_gone = matches!(&changes.vanished, Vanished::Exactly(gone) if gone.is_empty());
-        let same_messages = none_gone && snapshot.knows_all(&changes.changed);
+        if snapshot.touched.len() > TOUCHED_MAX {
+            snapshot.touched = UidSet::new();
+            snapshot.touched_since = snapshot.modseq();
+        }
+        let changed: UidSet = changes.changed.iter().map(|state| state.uid).collect();
+        snapshot.touched = merged(&snapshot.touched, &changed);
         snapshot.view.update(changes);
         snapshot.mailbox = Arc::new(changes.mailbox.clone());
-        if !same_messages {
-            snapshot.sequence = Arc::new(SequenceMap::new(&snapshot.view.uids()));
-        }
-        if !(none_gone && changes.changed.is_empty()) {
-            snapshot.first_unseen = first_unseen(&snapshot.mailbox, &snapshot.view);
-        }
+        snapshot.renumber(&changed, &changes.vanished);
+        let unseen = changes.changed.iter().find(|state| !state.flags.has(SystemFlag::Seen));
+        let from = unseen.map(|state| state.uid).into_iter().chain(snapshot.first_unseen).min();
+        snapshot.first_unseen = from.and_then(|from| first_unseen(&snapshot.view, from));
     }
 
-    fn knows_all(&self, messages: &[MessageState]) -> bool {
-        let mut walk = self.sequence.walk();
-        messages.iter().all(|message| walk.number(message.uid).is_some())
+    /// Keeps the map that sessions share, unless messages have come or gone.
+    fn renumber(&mut self, changed: &UidSet, vanished: &Vanished) {
+        let gone = match vanished {
+            Vanished::Exactly(gone) => self.sequence.among(gone),
+            Vanished::AllBut { present } => self.sequence.uids().difference(present),
+        };
+        if !gone.is_empty() || self.sequence.among(changed) != *changed {
+            let uids = merged(&self.sequence.uids().difference(&gone), changed);
+            self.sequence = Arc::new(SequenceMap::new(&uids));
+        }
+        debug_assert_eq!(self.sequence.count() as usize, self.view.messages().len());
     }
 
     /// Applies the result of a STORE to a shared snapshot without querying the storage, provided nothing else can have
@@ -156,11 +190,13 @@ impl Snapshot {
     }
 }
 
-fn first_unseen(mailbox: &Mailbox, view: &MailboxView) -> Option<Uid> {
-    if mailbox.unseen == 0 {
+/// Returns the first message without `\Seen`, provided that none is before `from`.
+fn first_unseen(view: &MailboxView, from: Uid) -> Option<Uid> {
+    if view.unseen() == 0 {
         return None;
     }
-    view.messages().iter().find(|message| !message.flags.has(SystemFlag::Seen)).map(|message| message.uid)
+    let messages = view.range(from, Uid::MAX);
+    messages.iter().find(|message| !message.flags.has(SystemFlag::Seen)).map(|message| message.uid)
 }
 
 #[cfg(test)]
@@ -236,6 +272,12 @@ mod tests {
             Arc::new(snapshot.expect("a full response yields a snapshot"))
         }
 
+        fn refresh(&self, snapshot: &mut Arc<Snapshot>) {
+            let inbox = MailboxRef::Id(snapshot.mailbox().id);
+            let changes = mailstore_engine::read::changes(&self.rows, &inbox, snapshot.modseq());
+            Snapshot::update(snapshot, &changes.expect("rows are intact").expect("there is an INBOX"));
+        }
+
         fn store(&mut self, flags: NamedFlags, operation: FlagOperation, uids: UidSet) -> Stored {
             let mailbox = self.snapshot().mailbox().id;
             let reply = self.apply(Command::Message(MessageCommand::Store {
@@ -296,6 +338,70 @@ mod tests {
 
     fn uid(number: u32) -> Uid {
         Uid::new(number).expect("not zero")
+    }
+
+    #[test]
+    fn current_session_examines_only_the_changed_messages() {
+        for count in [30, 300] {
+            let mut store = Store::new();
+            (0..count).for_each(|_| store.append());
+            let mut view = store.snapshot();
+            let since = view.modseq();
+            store.store(seen(), FlagOperation::Add, UidSet::range(uid(7), uid(7)));
+            store.append();
+            store.refresh(&mut view);
+            assert_eq!(view.candidates(since, &UidSet::range(Uid::MIN, Uid::MAX)).len(), 2);
+        }
+    }
+
+    #[test]
+    fn session_behind_the_remembered_changes_gets_all_of_them() {
+        let mut store = Store::new();
+        let mut view = store.snapshot();
+        let since = view.modseq();
+        for _ in 0..TOUCHED_MAX + 10 {
+            store.append();
+            store.refresh(&mut view);
+        }
+        assert!(view.touched.len() < 10);
+        assert_eq!(view.changed_since(since, &UidSet::range(Uid::MIN, Uid::MAX)), view.view().messages());
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(48))]
+
+        #[test]
+        fn updated_snapshot_equals_a_fresh_one(
+            steps in proptest::collection::vec((0_u8..6, 1_u32..16, 0_u32..3, any::<bool>()), 1..20),
+        ) {
+            let mut store = Store::new();
+            (0..12).for_each(|_| store.append());
+            let mut view = store.snapshot();
+            let mailbox = view.mailbox().id;
+            let mut modseqs = vec![view.modseq()];
+            for (kind, first, more, is_refreshed) in steps {
+                let uids = UidSet::range(uid(first), uid(first + more));
+                let deleted = NamedFlags { system: FlagBits::system(SystemFlag::Deleted), keywords: Vec::new() };
+                match kind {
+                    0 => store.append(),
+                    1 => _ = store.apply(Command::Message(MessageCommand::Expunge { mailbox, uids: None })),
+                    2 | 3 => _ = store.store(deleted, FlagOperation::Replace, uids),
+                    _ => _ = store.store(seen(), FlagOperation::Add, uids),
+                }
+                if !is_refreshed {
+                    continue;
+                }
+                store.refresh(&mut view);
+                assert_same(&view, &store.snapshot());
+                prop_assert!(view.matches_counts());
+                for since in &modseqs {
+                    let mut expected = view.view().messages().to_vec();
+                    expected.retain(|state| state.modseq > *since);
+                    prop_assert_eq!(view.changed_since(*since, &UidSet::range(Uid::MIN, Uid::MAX)), expected);
+                }
+                modseqs.push(view.modseq());
+            }
+        }
     }
 
     proptest! {

@@ -139,7 +139,7 @@ fn incomplete(connection: &mut Connection, counts: &FetchCounts) -> Option<Compl
 fn build_completion(fetch: &Fetch, job: &FetchJob, named: &UidSet, complete: bool) -> Completion {
     let completion = Completion::ok("Fetched");
     let by_number = fetch.addressing == Addressing::Sequence;
-    let gone_from = |view: &Arc<Snapshot>| !named.difference(&view.sequence().uids()).is_empty();
+    let gone_from = |view: &Arc<Snapshot>| view.sequence().among(named) != *named;
     let gone = job.view.as_ref().is_some_and(gone_from);
     if by_number && (gone || !complete) {
         return completion.with_plain(ResponseCode::ExpungeIssued);
@@ -172,14 +172,9 @@ impl FetchJob {
             return named.clone();
         };
         let Some(since) = changed_since else {
-            return named.intersection(&view.sequence().uids());
+            return view.sequence().among(named);
         };
-        let mut changed = UidSet::new();
-        for (first, last) in named.ranges() {
-            let states = view.view().range(first, last).iter();
-            changed.extend(states.filter(|state| state.modseq > since).map(|state| state.uid));
-        }
-        changed
+        view.changed_since(since, named).iter().map(|state| state.uid).collect()
     }
 
     /// Returns the state to report, and whether the flags must be sent even if not requested.

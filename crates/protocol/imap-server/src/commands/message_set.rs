@@ -61,10 +61,9 @@ impl<'a> Messages<'a> {
     /// (`seq-number`) applies to COPY, FETCH and STORE.
     pub(super) fn named(self, set: &MessageSet, numbering: Numbering) -> UidSet {
         match (set, numbering) {
-            (MessageSet::Saved, _) => self.saved.intersection(&self.sequence.uids()),
+            (MessageSet::Saved, _) => self.sequence.among(self.saved),
             (MessageSet::Numbers(set), Numbering::Uid) => {
-                let named = convert::uid_set(set, self.sequence.last_uid());
-                named.intersection(&self.sequence.uids())
+                self.sequence.among(&convert::uid_set(set, self.sequence.last_uid()))
             }
             (MessageSet::Numbers(set), Numbering::Sequence) => by_number(self.sequence, set),
         }

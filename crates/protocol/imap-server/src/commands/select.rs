@@ -290,10 +290,7 @@ async fn report_resync(
     response::vanished(connection.out(), Expunged::Earlier, convert::wire_ranges(&resync.vanished));
     let names = report::flag_names(snapshot.mailbox(), selected.recent(), enabled);
     let mut walk = snapshot.sequence().walk();
-    let changed = |state: &&mailstore::message::MessageState| {
-        state.modseq > resync.since && resync.known.contains(state.uid)
-    };
-    for state in snapshot.view().messages().iter().filter(changed) {
+    for state in &snapshot.changed_since(resync.since, &resync.known) {
         if let Some(number) = walk.number(state.uid) {
             report::encode_state(number, state, names, enabled, connection.out());
             connection.client.transport.checkpoint().await?;

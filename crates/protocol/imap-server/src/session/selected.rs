@@ -10,7 +10,7 @@ use mailstore::name::MailboxName;
 use mailstore::query::{MailboxChanges, Vanished};
 use mailstore::reply::Stored;
 use mailstore::rights::Rights;
-use mailstore::{MailboxId, ModSeq, UidSet, UidValidity};
+use mailstore::{MailboxId, ModSeq, Uid, UidSet, UidValidity};
 use smallvec::SmallVec;
 
 use super::contexts::Contexts;
@@ -102,8 +102,8 @@ pub(crate) struct Report {
 /// A range of consecutive expunged messages.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct ExpungedRun {
-    pub(crate) first: mailstore::Uid,
-    pub(crate) last: mailstore::Uid,
+    pub(crate) first: Uid,
+    pub(crate) last: Uid,
     /// Sequence number of `first` before any message of the range was removed.
     pub(crate) number: u32,
 }
@@ -214,7 +214,7 @@ impl Selected {
         if self.recent.is_empty() {
             return 0;
         }
-        let recent = self.recent.intersection(&self.reported.uids()).len();
+        let recent = self.reported.among(&self.recent).len();
         u32::try_from(recent).unwrap_or(u32::MAX)
     }
 
@@ -325,15 +325,11 @@ impl MailboxUpdate {
         let mut update = Self {
             mailbox: Arc::clone(snapshot.mailbox()),
             modseq: snapshot.modseq(),
-            changed: Vec::new(),
+            changed: snapshot.changed_since(selected.modseq, &UidSet::range(Uid::MIN, Uid::MAX)),
             gone: UidSet::new(),
             added: UidSet::new(),
             present: Some(Arc::clone(snapshot.sequence())),
         };
-        if snapshot.modseq() > selected.modseq {
-            let changed = |state: &&MessageState| state.modseq > selected.modseq;
-            update.changed = snapshot.view().messages().iter().filter(changed).copied().collect();
-        }
         if !Arc::ptr_eq(snapshot.sequence(), &selected.reported) {
             let reported = selected.reported.uids();
             let present = snapshot.sequence().uids();
@@ -345,15 +341,15 @@ impl MailboxUpdate {
 
     /// Builds the update from changes fetched since the session's own MODSEQ.
     pub(crate) fn from_changes(selected: &Selected, changes: &MailboxChanges) -> Self {
-        let reported = selected.reported.uids();
+        let reported = &selected.reported;
         let gone = match &changes.vanished {
-            Vanished::Exactly(gone) => reported.intersection(gone),
-            Vanished::AllBut { present } => reported.difference(present),
+            Vanished::Exactly(gone) => reported.among(gone),
+            Vanished::AllBut { present } => reported.uids().difference(present),
         };
         let now: UidSet = changes.changed.iter().map(|state| state.uid).collect();
         Self {
             modseq: changes.mailbox.highest_modseq,
-            added: now.difference(&reported),
+            added: now.difference(&reported.among(&now)),
             gone,
             present: None,
             changed: changes.changed.clone(),
@@ -418,7 +414,7 @@ pub(crate) fn merged(one: &UidSet, other: &UidSet) -> UidSet {
 /// Assigns sequence numbers to expunged messages run by run, since a UID range may have had gaps when reported.
 fn numbered(reported: &SequenceMap, gone: &UidSet) -> Vec<ExpungedRun> {
     let mut walk = reported.walk();
-    let known = reported.uids().intersection(gone);
+    let known = reported.among(gone);
     let run = |(first, last)| {
         let number = walk.number(first)?;
         Some(ExpungedRun { first, last, number })

@@ -66,6 +66,18 @@ impl SequenceMap {
         set
     }
 
+    /// Returns those of `uids` that have a sequence number, without visiting the other runs.
+    pub(crate) fn among(&self, uids: &UidSet) -> UidSet {
+        let mut set = UidSet::new();
+        for (first, last) in uids.ranges() {
+            let begin = self.runs.partition_point(|run| run.last < first);
+            for run in self.runs[begin..].iter().take_while(|run| run.first <= last) {
+                set.insert_range(run.first.max(first), run.last.min(last));
+            }
+        }
+        set
+    }
+
     /// Returns the UID with this sequence number; logarithmic in the number of runs.
     pub(crate) fn uid(&self, number: u32) -> Option<Uid> {
         let run = self.runs.get(self.run_of_number(number)?)?;
@@ -170,6 +182,8 @@ mod tests {
                 .filter_map(|number| list.get(number as usize - 1).copied())
                 .collect();
             prop_assert_eq!(named, expected);
+            let some: UidSet = (first..=last).filter(|uid| uid % 7 != 0).filter_map(Uid::new).collect();
+            prop_assert_eq!(map.among(&some), map.uids().intersection(&some));
         }
 
         #[test]
