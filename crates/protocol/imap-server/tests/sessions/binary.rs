@@ -47,6 +47,34 @@ async fn sections_after_a_long_part_get_their_own_content() {
     );
 }
 
+/// The size is that of the whole part, also if decoding resumes within it and the slice ends long before it.
+#[tokio::test(start_paused = true)]
+async fn size_beside_a_slice_is_that_of_the_part() {
+    let server = Server::local();
+    let text = text(800_000);
+    assert!(is_ok(&append(&mut server.logged_in().await, &encoded(&text)).await));
+    for length in [10, 300_000] {
+        let mut peer = server.selected().await;
+        fetched(&mut peer, "BINARY.PEEK[1]<99990.10>").await;
+        let end = 100_000 + length;
+        let slice = &text[100_000..end];
+        assert_eq!(
+            fetched(
+                &mut peer,
+                &format!("(BINARY.PEEK[1]<100000.{length}> BINARY.SIZE[1] BODY.PEEK[1]<0.7>)")
+            )
+            .await,
+            format!(
+                "* 1 FETCH (BINARY.SIZE[1] 800000 BINARY[1]<100000> {{{length}}}\\r\\n{slice} BODY[1]<0> {{7}}\\r\\n0000000)"
+            )
+        );
+        assert_eq!(
+            fetched(&mut peer, &format!("(BINARY.SIZE[1] BINARY.PEEK[1]<{end}.7>)")).await,
+            format!("* 1 FETCH (BINARY.SIZE[1] 800000 BINARY[1]<{end}> {{7}}\\r\\n{})", &text[end..end + 7])
+        );
+    }
+}
+
 /// The bodies have the same range in their messages.
 #[tokio::test(start_paused = true)]
 async fn remembered_size_is_that_of_its_own_message() {

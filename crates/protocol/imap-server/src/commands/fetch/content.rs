@@ -13,7 +13,7 @@ use mailstore::{StoreError, Uid, UidSet};
 use smallvec::SmallVec;
 
 use super::FetchJob;
-use super::decoded::{self, EncodedBody};
+use super::decoded::{self, Announcement, EncodedBody};
 use super::pieces::{self, Piece};
 use super::plan::SectionItem;
 use super::prefetch::{Prefetched, PrefetchedContent};
@@ -215,16 +215,17 @@ fn prepare<'a>(
         Ok(summary) => pieces::pieces(&job.plan, record.size, summary),
         Err(_) => vec![Piece::Content(Span::new(0, 1))],
     };
-    if let Some(slice) = last_slice.filter(|slice| slice.uid == record.uid) {
-        for piece in &mut pieces {
-            resume(piece, &slice);
-        }
-    }
     if let Some(size) = last_size.filter(|size| size.uid == record.uid) {
         for piece in &mut pieces {
             if matches!(piece, Piece::DecodedSize(encoded) if encoded.body() == size.body) {
                 *piece = Piece::Size(size.bytes);
             }
+        }
+    }
+    pieces::share_decoding(&mut pieces);
+    if let Some(slice) = last_slice.filter(|slice| slice.uid == record.uid) {
+        for piece in &mut pieces {
+            resume(piece, &slice);
         }
     }
     Message { number, record, is_described: summary.is_ok(), summary: summary.ok().flatten(), pieces }
@@ -289,7 +290,7 @@ async fn write_message(
 ) -> Result<(), Failure> {
     let mut writer = write_head(connection, job, message)?;
     let summary = message.summary;
-    for (item, piece) in job.plan.sections.iter().zip(pieces) {
+    for (index, (item, piece)) in job.plan.sections.iter().zip(pieces).enumerate() {
         let header = summary.and_then(|summary| summary.listing_fields()).unwrap_or_default();
         match piece {
             Piece::Absent => writer.no_body(connection.out(), write::body_name(&item.label)),
@@ -305,9 +306,10 @@ async fn write_message(
                 stream(connection, reader, length).await?;
             }
             Piece::Decoded(encoded) => {
-                let writer = &mut writer;
+                let size = pieces.iter().position(|piece| *piece == Piece::SizeWith(index));
+                let size_item = size.and_then(|size| job.plan.sections.get(size));
                 let uid = message.record.uid;
-                send_decoded(connection, writer, item, reader, uid, encoded).await?;
+                send_decoded(connection, &mut writer, item, size_item, reader, uid, encoded).await?;
             }
             Piece::Size(bytes) => {
                 let name = write::body_name(&item.label);
@@ -321,8 +323,8 @@ async fn write_message(
                 connection.selected_mut()?.last_size =
                     u32::try_from(bytes).ok().map(|bytes| LastSize { uid, body, bytes });
             }
-            // Messages with such parts are omitted entirely.
-            Piece::Undecodable => {}
+            // The size is sent with its content, and a message with an undecodable part is omitted entirely.
+            Piece::SizeWith(_) | Piece::Undecodable => {}
         }
     }
     writer.end(connection.out());
@@ -335,22 +337,32 @@ fn write_buffered(connection: &mut Connection, writer: &mut FetchWriter, item: &
     extend_without_nul(out, value);
 }
 
-/// Sends a decoded part or a slice of it, and records where a slice ended.
+/// Sends a decoded part or a slice of it, after the size of the part if that is requested too, and records where a slice ended.
 async fn send_decoded(
     connection: &mut Connection,
     writer: &mut FetchWriter,
     item: &SectionItem,
+    size_item: Option<&SectionItem>,
     reader: &mut ContentReader,
     uid: Uid,
     encoded: &EncodedBody,
 ) -> Result<(), Failure> {
     let name = write::body_name(&item.label);
-    let announce = |out: &mut Vec<u8>, bytes: u64, has_nul: bool| {
+    let body = encoded.body();
+    let mut size = None;
+    let announce = |out: &mut Vec<u8>, Announcement { bytes, has_nul, part_bytes }: Announcement| {
+        debug_assert_eq!(size_item.is_some(), part_bytes.is_some(), "a part is measured for its size item");
+        if let (Some(size_item), Some(part_bytes)) = (size_item, part_bytes) {
+            writer.body_size(out, write::body_name(&size_item.label), u64::from(part_bytes));
+            size = Some(LastSize { uid, body, bytes: part_bytes });
+        }
         if has_nul { writer.body_with_nul(out, name, bytes) } else { writer.body(out, name, bytes) }
     };
     let position = decoded::send(connection, announce, reader, encoded).await?;
+    if size.is_some() {
+        connection.selected_mut()?.last_size = size;
+    }
     if item.partial.is_some() {
-        let body = encoded.body();
         connection.selected_mut()?.last_slice = Some(LastSlice { uid, body, position });
     }
     Ok(())

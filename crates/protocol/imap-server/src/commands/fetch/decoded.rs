@@ -18,7 +18,7 @@ use crate::session::decode_position::DecodePosition;
 /// data, so what is not buffered is read twice.
 const BUFFERED_BYTES_MAX: u32 = 256 * 1024;
 
-/// The bytes that the process has left for buffering longer parts. Nobody waits for them.
+/// The bytes that the process has left for buffering longer parts and slices. Nobody waits for them.
 static SPARE_BYTES: Semaphore = Semaphore::const_new(64 * 1024 * 1024);
 
 /// An encoded body and the requested range of its decoded bytes.
@@ -29,6 +29,18 @@ pub(crate) struct EncodedBody {
     start: DecodePosition,
     /// Offsets in the decoded bytes.
     wanted: Span,
+    /// Whether decoding continues past `wanted`, to learn the size of the whole part.
+    is_measured: bool,
+}
+
+/// What a response has to say before the decoded bytes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Announcement {
+    pub(super) bytes: u64,
+    /// NUL requires a literal8 (RFC 3516 §4.3).
+    pub(super) has_nul: bool,
+    /// The size of the whole decoded part, if it was [asked for](EncodedBody::measure_for).
+    pub(super) part_bytes: Option<u32>,
 }
 
 impl EncodedBody {
@@ -41,11 +53,19 @@ impl EncodedBody {
                 decoder: TransferDecoder::new(encoding),
             },
             wanted,
+            is_measured: false,
         }
     }
 
     pub(super) fn body(&self) -> Span {
         self.body
+    }
+
+    /// Takes over the measuring of another body, if that is the same part and no other was taken over. Returns whether it has.
+    pub(super) fn measure_for(&mut self, other: &Self) -> bool {
+        let takes_over = !self.is_measured && self.body == other.body && self.start == other.start;
+        self.is_measured |= takes_over;
+        takes_over
     }
 
     /// Resumes at a position reached earlier in the same body, unless the requested range starts before it.
@@ -64,31 +84,23 @@ impl EncodedBody {
         self.wanted.len() <= BUFFERED_BYTES_MAX
     }
 
-    fn is_whole(&self) -> bool {
-        self.wanted == Span::new(0, self.body.len())
-    }
-
     /// Returns how many read passes it may take to send the body.
     pub(super) fn readings(&self) -> usize {
         if self.is_buffered() { 1 } else { 2 }
     }
 }
 
-/// Sends the decoded bytes and returns the position reached in the body. `announce` receives their length and whether
-/// they contain NUL, which requires a literal8 (RFC 3516 §4.3).
+/// Sends the decoded bytes after what `announce` writes, and returns a position shortly before their end.
 pub(super) async fn send(
     connection: &mut Connection,
-    announce: impl FnOnce(&mut Vec<u8>, u64, bool),
+    announce: impl FnOnce(&mut Vec<u8>, Announcement),
     reader: &mut ContentReader,
     encoded: &EncodedBody,
 ) -> Result<DecodePosition, Failure> {
     let mut bytes = 0;
     let mut has_nul = false;
-    let spare = if encoded.is_whole() && !encoded.is_buffered() {
-        SPARE_BYTES.try_acquire_many(encoded.wanted.len()).ok()
-    } else {
-        None
-    };
+    let spare =
+        if encoded.is_buffered() { None } else { SPARE_BYTES.try_acquire_many(encoded.wanted.len()).ok() };
     let mut held = Vec::with_capacity(spare.as_ref().map_or(0, SemaphorePermit::num_permits));
     let mut decoding = Decoding::new(encoded);
     while let Some(data) = decoding.next(reader).await.map_err(abort_response)? {
@@ -98,7 +110,8 @@ pub(super) async fn send(
             held.extend_from_slice(data);
         }
     }
-    announce(connection.out(), bytes as u64, has_nul);
+    let part_bytes = encoded.is_measured.then_some(decoding.end.decoded);
+    announce(connection.out(), Announcement { bytes: bytes as u64, has_nul, part_bytes });
     if encoded.is_buffered() {
         connection.out().extend_from_slice(&held);
         return Ok(decoding.position);
@@ -111,7 +124,7 @@ pub(super) async fn send(
         }
         return Ok(decoding.position);
     }
-    let mut again = Decoding::new(encoded);
+    let mut again = Decoding { reads_to_end: false, ..Decoding::new(encoded) };
     while let Some(data) = again.next(reader).await.map_err(abort_response)? {
         bytes = bytes.checked_sub(data.len()).ok_or_else(length_mismatch)?;
         connection.out().extend_from_slice(data);
@@ -145,9 +158,10 @@ pub(super) async fn measure(
 /// Decoder state for one body.
 struct Decoding {
     wanted: Span,
-    /// Where `decoded` begins.
+    reads_to_end: bool,
+    /// The start of the last chunk that began before the end of `wanted`.
     position: DecodePosition,
-    /// Where the body ends.
+    /// Where `decoded` ends.
     end: DecodePosition,
     decoded: Vec<u8>,
     is_done: bool,
@@ -157,6 +171,7 @@ impl Decoding {
     fn new(encoded: &EncodedBody) -> Self {
         Self {
             wanted: encoded.wanted,
+            reads_to_end: encoded.is_measured,
             position: encoded.start,
             end: encoded.start,
             decoded: Vec::new(),
@@ -172,7 +187,7 @@ impl Decoding {
                 return Err(StoreError::ContentUnavailable);
             }
             let found = self.push(&chunk);
-            if !self.is_done && self.end.decoded >= self.wanted.end() {
+            if !self.is_done && !self.reads_to_end && self.end.decoded >= self.wanted.end() {
                 reader.abandon_range().await?;
                 self.is_done = true;
             }
@@ -185,7 +200,10 @@ impl Decoding {
 
     /// Decodes a chunk of the body and returns the range of the requested bytes within `decoded`.
     fn push(&mut self, chunk: &ContentChunk) -> Range<usize> {
-        self.position = self.end;
+        let start = self.end.decoded;
+        if start < self.wanted.end() {
+            self.position = self.end;
+        }
         self.decoded.clear();
         self.end.decoder.push(&chunk.bytes, &mut self.decoded);
         if chunk.last {
@@ -195,7 +213,7 @@ impl Decoding {
         let narrow = |length: usize| u32::try_from(length).unwrap_or(u32::MAX);
         self.end.encoded = self.end.encoded.saturating_add(narrow(chunk.bytes.len()));
         self.end.decoded = self.end.decoded.saturating_add(narrow(self.decoded.len()));
-        let inside = |at: u32| (at.saturating_sub(self.position.decoded) as usize).min(self.decoded.len());
+        let inside = |at: u32| (at.saturating_sub(start) as usize).min(self.decoded.len());
         inside(self.wanted.start())..inside(self.wanted.end())
     }
 }

@@ -30,6 +30,8 @@ pub(crate) enum Piece {
     Size(u32),
     /// Read from the message and decoded to count the bytes.
     DecodedSize(EncodedBody),
+    /// Only the size is requested, and it is sent with the [`Decoded`](Self::Decoded) piece at this index.
+    SizeWith(usize),
     /// The transfer encoding is unknown.
     Undecodable,
 }
@@ -41,7 +43,12 @@ impl Piece {
             Self::Content(span) | Self::HeaderContent(span) => Some((*span, 1)),
             Self::Decoded(encoded) => Some((encoded.unread(), encoded.readings())),
             Self::DecodedSize(encoded) => Some((encoded.unread(), 1)),
-            Self::Absent | Self::Inline | Self::Empty | Self::Size(_) | Self::Undecodable => None,
+            Self::Absent
+            | Self::Inline
+            | Self::Empty
+            | Self::Size(_)
+            | Self::SizeWith(_)
+            | Self::Undecodable => None,
         }
     }
 }
@@ -65,6 +72,21 @@ pub(crate) fn pieces(plan: &Plan, size: u32, summary: Option<SummaryRef<'_>>) ->
         None => stored(section, Span::new(0, size)),
     };
     plan.sections.iter().map(find).collect()
+}
+
+/// Lets the decoding of a part's content also find its size, if both are requested.
+pub(super) fn share_decoding(pieces: &mut [Piece]) {
+    for index in 0..pieces.len() {
+        let Piece::DecodedSize(measured) = pieces[index] else {
+            continue;
+        };
+        let content = pieces.iter_mut().position(|piece| {
+            if let Piece::Decoded(encoded) = piece { encoded.measure_for(&measured) } else { false }
+        });
+        if let Some(content) = content {
+            pieces[index] = Piece::SizeWith(content);
+        }
+    }
 }
 
 fn content(span: Span) -> Piece {
@@ -247,6 +269,29 @@ mod tests {
         assert!(matches!(found("base64", &[]), (Piece::Decoded(_), Piece::Size(_))));
         assert_eq!(found("x-uue", &[1]), (Piece::Undecodable, Piece::Undecodable));
         assert_eq!(found("base64", &[2]), (Piece::Absent, Piece::Size(0)));
+    }
+
+    #[test]
+    fn size_and_content_of_a_part_take_one_pass() {
+        let part = "--b\r\nContent-Transfer-Encoding: base64\r\n\r\naGk=\r\n";
+        let message = format!("Content-Type: multipart/mixed; boundary=b\r\n\r\n{part}{part}--b--\r\n");
+        let summary = Summary::of(message.as_bytes()).unwrap();
+        let path = |number| vec![NonZeroU32::new(number).unwrap()];
+        let size = |number| FetchItem::BinarySize { part: path(number) };
+        let binary = |number, partial| FetchItem::Binary { peek: true, part: path(number), partial };
+        let slice = Some(Partial { origin: 1, length: 1 });
+        for (items, passes) in [
+            (vec![size(1), binary(1, None)], 1),
+            (vec![binary(1, None), size(1)], 1),
+            (vec![size(1), binary(1, slice)], 1),
+            (vec![size(1), binary(2, None)], 2),
+            (vec![size(1), size(2), binary(2, None), binary(1, None)], 2),
+        ] {
+            let bytes = u32::try_from(message.len()).unwrap();
+            let mut found = pieces(&Plan::new(&items), bytes, Some(summary.view()));
+            share_decoding(&mut found);
+            assert_eq!(readings(&found), passes, "{items:?}");
+        }
     }
 
     #[test]

@@ -133,8 +133,9 @@ async fn send(
             return stream(connection, reader, length).await;
         }
         Piece::Decoded(encoded) => {
-            let announce =
-                |out: &mut Vec<u8>, bytes: u64, has_nul: bool| writer.content(out, form, bytes, has_nul);
+            let announce = |out: &mut Vec<u8>, content: decoded::Announcement| {
+                writer.content(out, form, content.bytes, content.has_nul)
+            };
             decoded::send(connection, announce, reader, encoded).await?;
             return Ok(());
         }
@@ -146,7 +147,9 @@ async fn send(
             section.of_header(&reader.collect(*span).await.map_err(abort_response)?)
         }
         Piece::Inline => section.of_header(header),
-        Piece::Absent | Piece::Empty | Piece::Size(_) | Piece::DecodedSize(_) => Vec::new(),
+        Piece::Absent | Piece::Empty | Piece::Size(_) | Piece::DecodedSize(_) | Piece::SizeWith(_) => {
+            Vec::new()
+        }
     };
     writer.content(connection.out(), form, value.len() as u64, false);
     extend_without_nul(connection.out(), &value);
