@@ -60,20 +60,20 @@ pub(crate) fn fold_into(text: &str, out: &mut String) {
     let mut rest = text;
     loop {
         let (plain, behind) = rest.split_at_checked(ascii_len(rest.as_bytes())).unwrap_or((rest, ""));
-        let start = out.len();
-        out.push_str(plain);
-        if let Some(added) = out.get_mut(start..) {
-            added.make_ascii_uppercase();
-        }
-        let mut characters = behind.chars();
-        let Some(character) = characters.next() else {
+        Casemap::Ascii.fold_into(plain, out);
+        if behind.is_empty() {
             return;
-        };
-        match TABLE.folded(character) {
-            Some(folded) => out.push_str(folded),
-            None => fold_character(character, out),
         }
-        rest = characters.as_str();
+        let others_len = behind.bytes().take_while(|byte| !byte.is_ascii()).count();
+        let (others, later) = behind.split_at_checked(others_len).unwrap_or((behind, ""));
+        let table = &*TABLE;
+        for character in others.chars() {
+            match table.folded(character) {
+                Some(folded) => out.push_str(folded),
+                None => fold_character(character, out),
+            }
+        }
+        rest = later;
     }
 }
 
@@ -95,6 +95,15 @@ fn ascii_len(bytes: &[u8]) -> usize {
 }
 
 fn fold_character(character: char, out: &mut String) {
+    match character {
+        // Unified ideographs have neither case nor decomposition, and kana have no case.
+        '\u{4e00}'..='\u{9fff}' => out.push(character),
+        '\u{3040}'..='\u{30ff}' => decompose_compatible(character, |part| out.push(part)),
+        _ => fold_by_unicode_tables(character, out),
+    }
+}
+
+fn fold_by_unicode_tables(character: char, out: &mut String) {
     decompose_compatible(simple_uppercase(character), |part| out.push(simple_uppercase(part)));
 }
 
@@ -153,10 +162,10 @@ mod tests {
     #[test]
     fn folding_is_independent_of_position() {
         let mut alone = String::new();
-        let characters = (0..0x3000).chain(0xf900..0xffff).filter_map(char::from_u32);
+        let characters = (0..0xa000).chain(0xf900..0xffff).filter_map(char::from_u32);
         for character in characters {
             alone.clear();
-            fold_character(character, &mut alone);
+            fold_by_unicode_tables(character, &mut alone);
             let before = "abcdefghijklmnopq".get(..u32::from(character) as usize % 18).unwrap_or_default();
             let text = format!("{before}{character}z");
             let expected = format!("{}{alone}Z", before.to_ascii_uppercase());

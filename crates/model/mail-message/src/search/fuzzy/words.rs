@@ -44,13 +44,13 @@ enum Kind {
 impl WordReader {
     /// Emits the words of the header fields that clients display.
     pub fn header(&mut self, header: &[u8], found: &mut dyn FnMut(&str)) {
-        self.read(&shown_text(header), found);
+        self.folded_text(&shown_text(header), found);
         self.end_text(found);
     }
 
     /// Emits the words of the fields with this name.
     pub fn fields(&mut self, header: &[u8], name: &str, found: &mut dyn FnMut(&str)) {
-        self.read(&fields_text(header, name), found);
+        self.folded_text(&fields_text(header, name), found);
         self.end_text(found);
     }
 
@@ -59,7 +59,7 @@ impl WordReader {
         let mut folded = std::mem::take(&mut self.folded);
         folded.clear();
         fold_into(piece, &mut folded);
-        self.read(&folded, found);
+        self.folded_text(&folded, found);
         self.folded = folded;
     }
 
@@ -69,7 +69,8 @@ impl WordReader {
         self.end_unspaced(found);
     }
 
-    fn read(&mut self, folded: &str, found: &mut dyn FnMut(&str)) {
+    /// Like [`text`](Self::text), for a chunk that is [folded](crate::search::fold_text) already.
+    pub fn folded_text(&mut self, folded: &str, found: &mut dyn FnMut(&str)) {
         for character in folded.chars() {
             match Kind::of(character) {
                 Kind::Letter => {
@@ -86,7 +87,9 @@ impl WordReader {
                     self.unspaced = match self.unspaced {
                         Unspaced::Nothing => Unspaced::First(character),
                         Unspaced::First(before) | Unspaced::Next(before) => {
-                            found([before, character].into_iter().collect::<String>().as_str());
+                            self.letter(before);
+                            self.letter(character);
+                            self.end_word(found);
                             Unspaced::Next(character)
                         }
                     };
@@ -128,9 +131,20 @@ impl Kind {
             'A'..='Z' | '0'..='9' => Self::Letter,
             '\0'..='\u{7f}' => Self::Other,
             '\u{300}'..='\u{36f}' | '\u{3099}' | '\u{309a}' => Self::Accent,
-            _ if !character.is_alphanumeric() && !is_combining_mark(character) => Self::Other,
-            _ if is_unspaced(character) => Self::Unspaced,
-            _ => Self::Letter,
+            // Frequent letters, which need no search of the Unicode tables: Cyrillic, kana and ideographs.
+            '\u{400}'..='\u{481}' => Self::Letter,
+            '\u{3041}'..='\u{3096}' | '\u{30a1}'..='\u{30fa}' | '\u{4e00}'..='\u{9fff}' => Self::Unspaced,
+            _ => Self::by_unicode_tables(character),
+        }
+    }
+
+    fn by_unicode_tables(character: char) -> Self {
+        if !character.is_alphanumeric() && !is_combining_mark(character) {
+            Self::Other
+        } else if is_unspaced(character) {
+            Self::Unspaced
+        } else {
+            Self::Letter
         }
     }
 }
@@ -163,6 +177,13 @@ mod tests {
             }
             reader.end_text(&mut found);
             assert_eq!(words, expected, "pieces of {size}");
+        }
+    }
+
+    #[test]
+    fn shortcuts_agree_with_the_unicode_tables() {
+        for character in ('\u{80}'..='\u{a000}').filter(|character| Kind::of(*character) != Kind::Accent) {
+            assert_eq!(Kind::of(character), Kind::by_unicode_tables(character), "{character:?}");
         }
     }
 
