@@ -113,13 +113,10 @@ pub(crate) fn indexed_text(
     content: &mut Content<'_>,
     grams: &mut Grams,
 ) -> Result<(MessageText, MessageText), StoreError> {
-    let (header, words) = content.with_header(|header| {
-        let mut words = Vec::new();
-        WordReader::default().header(header, &mut |word| words.push(word.to_owned()));
-        (header_block_text(header), words)
-    })?;
+    let block = content.with_header(<[u8]>::to_vec)?;
+    let header = header_block_text(&block);
     grams.push(&header);
-    words.iter().for_each(|word| grams.word(word));
+    WordReader::default().header(&block, &mut |word| grams.word(word));
     grams.find_words(&header);
     let header = grams.take();
     let mut folded = String::new();
@@ -132,7 +129,6 @@ pub(crate) fn indexed_text(
                 reader.header(block, &mut |word| grams.word(word));
             }
             BodyText::Piece(piece) => {
-                reader.text(piece.readable(), &mut |word| grams.word(word));
                 folded.clear();
                 fold_text(piece.source, &mut folded);
                 grams.push(&folded);
@@ -141,6 +137,8 @@ pub(crate) fn indexed_text(
                     fold_text(rendered, &mut folded);
                     grams.push_rendered(&folded);
                 }
+                // `folded` now has the form that a person reads.
+                reader.folded_text(&folded, &mut |word| grams.word(word));
                 // Words from the headers of parts are not text for BODY unless they occur here too.
                 grams.find_words(&folded);
             }

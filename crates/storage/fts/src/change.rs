@@ -66,9 +66,12 @@ impl Change<'_> {
         {
             message.add_text(grams, &text.grams);
             self.unwritten_bytes += text.grams.len();
+            let mut term = owner.0.to_vec();
             for word in &text.words {
-                message.add_bytes(words, &[owner.0.as_slice(), word.as_bytes()].concat());
-                self.unwritten_bytes += owner.0.len() + word.len();
+                term.truncate(owner.0.len());
+                term.extend_from_slice(word.as_bytes());
+                message.add_bytes(words, &term);
+                self.unwritten_bytes += term.len();
             }
         }
         self.writer.add_document(message)?;

@@ -1,6 +1,6 @@
 //! Extracts byte trigrams and words from text.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 
 use tantivy::tokenizer::{Token, TokenStream, Tokenizer};
 
@@ -33,7 +33,7 @@ pub struct Grams {
     rendered: Window,
     is_full: bool,
     /// The words, and whether each was found in the text.
-    words: BTreeMap<String, bool>,
+    words: HashMap<String, bool>,
 }
 
 /// The most recent bytes of a text.
@@ -53,7 +53,7 @@ impl Default for Grams {
             source: Window::default(),
             rendered: Window::default(),
             is_full: false,
-            words: BTreeMap::new(),
+            words: HashMap::new(),
         }
     }
 }
@@ -78,14 +78,17 @@ impl Grams {
     pub fn word(&mut self, word: &str) {
         // One entry over the limit signals overflow.
         if self.words.len() <= WORDS_MAX && !self.words.contains_key(word) {
-            self.words.insert(word.to_owned(), false);
+            let mut owned = String::with_capacity(word.len() + VERBATIM.len());
+            owned.push_str(word);
+            self.words.insert(owned, false);
         }
     }
 
     /// Marks the recorded words that occur verbatim in this chunk. The others were normalised, so the index cannot
     /// claim that the text contains them.
     pub fn find_words(&mut self, text: &str) {
-        for written in text.split(|character: char| !character.is_alphanumeric()) {
+        let runs = text.split(|character: char| !is_alphanumeric(character));
+        for written in runs.filter(|run| !run.is_empty()) {
             if let Some(is_found) = self.words.get_mut(written) {
                 *is_found = true;
             }
@@ -107,11 +110,11 @@ impl Grams {
             terms = ALL.to_owned();
         }
         self.end_text();
-        let words = std::mem::take(&mut self.words);
+        let words = self.words.drain();
         let words = if words.len() > WORDS_MAX {
             BTreeSet::from([ALL.to_owned()])
         } else {
-            words.into_iter().map(|(word, is_found)| word_term(word, is_found)).collect()
+            words.map(|(word, is_found)| word_term(word, is_found)).collect()
         };
         MessageText { grams: terms, words }
     }
@@ -142,6 +145,12 @@ impl Grams {
         *word |= bit;
         self.found.push(gram);
     }
+}
+
+/// Like [`char::is_alphanumeric`], but Cyrillic, kana and ideographs need no search of the Unicode tables.
+fn is_alphanumeric(character: char) -> bool {
+    matches!(character, '\u{400}'..='\u{481}' | '\u{3041}'..='\u{3096}' | '\u{4e00}'..='\u{9fff}')
+        || character.is_alphanumeric()
 }
 
 fn word_of(gram: u32) -> usize {
@@ -277,6 +286,13 @@ mod tests {
         assert_eq!(collected(&mut grams), [ALL]);
         grams.push("ABC");
         assert_eq!(collected(&mut grams), terms(b"ABC"), "the collector was reset");
+    }
+
+    #[test]
+    fn shortcut_agrees_with_the_unicode_tables() {
+        for character in '\0'..='\u{a000}' {
+            assert_eq!(is_alphanumeric(character), character.is_alphanumeric(), "{character:?}");
+        }
     }
 
     #[test]
