@@ -15,6 +15,13 @@ const MEMORY_BYTES: usize = 16 * 1024 * 1024;
 /// Commit after this many bytes, since input that outpaces the writer queues in memory.
 const UNWRITTEN_BYTES_MAX: usize = 32 * 1024 * 1024;
 
+/// Segments of up to this many messages are merged with each other. With Tantivy's default of 10,000, every seventh small
+/// batch would rewrite most of an index.
+const SMALLEST_TIER_MESSAGES: u32 = 128;
+
+/// Segments whose sizes differ by up to this power of two are merged with each other.
+const TIER_WIDTH_LOG2: f64 = 2.0;
+
 /// A batch of index updates, normally invisible until [`commit`](Self::commit). Part of an abandoned batch may become
 /// visible later.
 pub struct Change<'a> {
@@ -38,8 +45,10 @@ impl TextIndex {
             .num_merge_threads(1)
             .build();
         let writer = self.index.writer_with_options(options)?;
-        // Deleted documents must be purged from disk even if their segment is large.
         let mut policy = LogMergePolicy::default();
+        policy.set_min_layer_size(SMALLEST_TIER_MESSAGES);
+        policy.set_level_log_size(TIER_WIDTH_LOG2);
+        // Deleted documents must be purged from disk even if their segment is large.
         policy.set_del_docs_ratio_before_merge(f32::MIN_POSITIVE);
         writer.set_merge_policy(Box::new(policy));
         Ok(Change { index: self, writer, unwritten_bytes: 0, _one_at_a_time: one_at_a_time })

@@ -273,6 +273,27 @@ fn reused_result_reflects_changes() {
 }
 
 #[test]
+fn small_batches_do_not_rewrite_a_large_segment() {
+    let directory = tempfile::tempdir().unwrap();
+    let index = TextIndex::open(directory.path(), "a").unwrap();
+    let postings = || -> Vec<PathBuf> {
+        let paths = fs::read_dir(place(directory.path())).unwrap().map(|file| file.unwrap().path());
+        paths.filter(|path| path.extension().is_some_and(|end| end == "idx")).collect()
+    };
+    let (mut change, body) = (index.change().unwrap(), text("BODY"));
+    for number in 0..600 {
+        change.add(ANNA, key(number), &body, &body).unwrap();
+    }
+    change.commit().unwrap();
+    let large = postings().pop().unwrap();
+    for number in 600..608 {
+        add(&index, ANNA, &[(number, "", "BODY")]);
+    }
+    assert!(postings().contains(&large));
+    assert_eq!(index.len(), 608);
+}
+
+#[test]
 fn a_flipped_bit_is_found() {
     let directory = tempfile::tempdir().unwrap();
     let index = TextIndex::open(directory.path(), "a").unwrap();
