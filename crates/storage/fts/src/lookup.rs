@@ -224,20 +224,20 @@ impl TextIndex {
             let Some(Part { documents, positions }) = indexed.part(segment) else {
                 continue;
             };
-            let lists = Lists { index: self, segment, owner, documents };
-            for (bit, query) in &queries {
-                // A message indexed twice is a candidate if either document is.
-                for found in lists.possible(query)? {
-                    if let Some(hint) = hint_of(&mut hints, positions, found) {
-                        hint.ruled_out &= !bit;
+            let lists = Lists { segment, owner, documents };
+            let mut mark = |documents: &[usize], matched: Matched| {
+                for document in documents {
+                    // A message indexed twice is a candidate if either document is.
+                    if let Some(hint) = hint_of(&mut hints, positions, *document) {
+                        hint.ruled_out &= !matched.possible;
+                        hint.certain |= matched.certain;
                     }
                 }
-                for found in lists.certain(query)? {
-                    if let Some(hint) = hint_of(&mut hints, positions, found) {
-                        hint.certain |= bit;
-                    }
-                }
-            }
+            };
+            let in_header: Vec<_> = queries.iter().copied().filter(|(_, query)| query.in_header).collect();
+            lists.search(self.fields.header, self.fields.header_words, &in_header, &mut mark)?;
+            let in_body: Vec<_> = queries.iter().copied().filter(|(_, query)| query.in_body).collect();
+            lists.search(self.fields.body, self.fields.body_words, &in_body, &mut mark)?;
         }
         Ok(IndexLookup { indexed, hints })
     }
@@ -250,54 +250,49 @@ fn hint_of<'h>(hints: &'h mut [Hint], positions: &[u32], document: usize) -> Opt
 
 /// The posting lists of one segment, restricted to an account's documents.
 struct Lists<'a> {
-    index: &'a TextIndex,
     segment: &'a SegmentReader,
     owner: OwnerKey,
     /// Ascending.
     documents: &'a [DocId],
 }
 
+/// The queries that some documents match, with one bit for each.
+#[derive(Clone, Copy, Default)]
+struct Matched {
+    possible: u32,
+    certain: u32,
+}
+
 impl Lists<'_> {
-    /// Returns the positions of the documents that may match, possibly with duplicates.
-    fn possible(&self, query: &IndexQuery) -> Result<Vec<usize>, Error> {
-        let fields = self.index.fields;
-        let positions = [
-            (query.in_header, fields.header, fields.header_words),
-            (query.in_body, fields.body, fields.body_words),
-        ];
-        let mut found = Vec::new();
-        for (_, grams, words) in positions.into_iter().filter(|(is_asked, ..)| *is_asked) {
+    /// Runs queries, each with its bit, on the trigrams and words of the header or the body. `mark` receives positions of
+    /// documents, possibly more than once.
+    fn search(
+        &self,
+        grams: Field,
+        words: Field,
+        queries: &[(u32, &IndexQuery)],
+        mark: &mut dyn FnMut(&[usize], Matched),
+    ) -> Result<(), Error> {
+        let mut tests: Vec<(u32, &dyn WordTest)> = Vec::new();
+        for &(bit, query) in queries {
             match &query.wanted {
                 Wanted::Grams(terms) => {
-                    found.append(&mut self.with_all(grams, terms)?);
-                    found.append(&mut self.with_all(grams, &[ALL.to_owned()])?);
+                    let matched = Matched { possible: bit, certain: 0 };
+                    mark(&self.with_all(grams, terms)?, matched);
+                    mark(&self.with_all(grams, &[ALL.to_owned()])?, matched);
                 }
-                Wanted::Word(test) => {
-                    found.append(&mut self.with_word(words, &|word| word == ALL || test.accepts(word))?)
-                }
-            }
-        }
-        Ok(found)
-    }
-
-    /// Returns the positions of the documents that contain the text as a word, possibly with duplicates.
-    fn certain(&self, query: &IndexQuery) -> Result<Vec<usize>, Error> {
-        let fields = self.index.fields;
-        let positions = [(query.in_header, fields.header_words), (query.in_body, fields.body_words)];
-        let mut found = Vec::new();
-        for (_, field) in positions.into_iter().filter(|(is_asked, _)| *is_asked) {
-            if let Wanted::Word(test) = &query.wanted
-                && test.is_sufficient()
-            {
-                found.append(&mut self.with_word(field, &|word| word != ALL && test.accepts(word))?);
+                Wanted::Word(test) => tests.push((bit, test.as_ref())),
             }
             let Some(word) = &query.word else { continue };
             let word = [self.owner.0.as_slice(), word.as_bytes(), VERBATIM.as_bytes()].concat();
-            if let Some(list) = postings(self.segment, field, &Term::from_field_bytes(field, &word))? {
-                found.append(&mut self.among(list));
+            if let Some(list) = postings(self.segment, words, &Term::from_field_bytes(words, &word))? {
+                mark(&self.among(list), Matched { possible: 0, certain: bit });
             }
         }
-        Ok(found)
+        if tests.is_empty() {
+            return Ok(());
+        }
+        self.scan_words(words, &tests, mark)
     }
 
     /// Returns the positions of the documents whose field has all of the rarest terms.
@@ -321,25 +316,39 @@ impl Lists<'_> {
         Ok(left)
     }
 
-    /// Returns the positions of the documents with a matching word. Scans all words of the account.
-    fn with_word(&self, field: Field, accepts: &dyn Fn(&str) -> bool) -> Result<Vec<usize>, Error> {
+    /// Applies all tests in one pass over the words of the account.
+    fn scan_words(
+        &self,
+        field: Field,
+        tests: &[(u32, &dyn WordTest)],
+        mark: &mut dyn FnMut(&[usize], Matched),
+    ) -> Result<(), Error> {
         let lists = self.segment.inverted_index(field)?;
         let mut terms = lists.terms().range().ge(self.owner.0).into_stream()?;
-        let mut found = Vec::new();
         while terms.advance() {
             let Some(word) = terms.key().strip_prefix(&self.owner.0) else {
                 break;
             };
             // Recorded words are always valid UTF-8.
-            let is_meant = std::str::from_utf8(word)
-                .is_ok_and(|word| accepts(word.strip_suffix(VERBATIM).unwrap_or(word)));
-            if !is_meant {
-                continue;
+            let Ok(word) = std::str::from_utf8(word) else { continue };
+            let word = word.strip_suffix(VERBATIM).unwrap_or(word);
+            let mut matched = Matched::default();
+            for &(bit, test) in tests {
+                if word == ALL {
+                    matched.possible |= bit;
+                } else if test.accepts(word) {
+                    matched.possible |= bit;
+                    if test.is_sufficient() {
+                        matched.certain |= bit;
+                    }
+                }
             }
-            let list = lists.read_postings_from_terminfo(terms.value(), IndexRecordOption::Basic)?;
-            found.append(&mut self.among(list));
+            if matched.possible != 0 {
+                let list = lists.read_postings_from_terminfo(terms.value(), IndexRecordOption::Basic)?;
+                mark(&self.among(list), matched);
+            }
         }
-        Ok(found)
+        Ok(())
     }
 
     /// Intersects the account's documents with a posting list and returns ascending positions. The cost is proportional

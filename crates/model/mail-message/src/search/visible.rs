@@ -28,24 +28,31 @@ pub fn fold_into(text: &str, out: &mut String) {
     }
 }
 
-/// Appends a capital as it is typed on a keyboard that lacks it. Unicode has no decomposition for these.
 fn push_plain(letter: char, out: &mut String) {
-    out.push_str(match letter {
-        'Æ' => "AE",
-        'Đ' | 'Ð' => "D",
-        'Ħ' => "H",
-        'Ł' => "L",
-        'Ø' => "O",
-        'Œ' => "OE",
-        'Ŧ' => "T",
-        'Þ' => "TH",
-        other => return out.push(other),
-    });
+    match typed_as(letter) {
+        Some(typed) => out.push_str(typed),
+        None => out.push(letter),
+    }
+}
+
+/// Returns how a capital is typed on a keyboard that lacks it. Unicode has no decomposition for these.
+fn typed_as(letter: char) -> Option<&'static str> {
+    match letter {
+        'Æ' => Some("AE"),
+        'Đ' | 'Ð' => Some("D"),
+        'Ħ' => Some("H"),
+        'Ł' => Some("L"),
+        'Ø' => Some("O"),
+        'Œ' => Some("OE"),
+        'Ŧ' => Some("T"),
+        'Þ' => Some("TH"),
+        _ => None,
+    }
 }
 
 /// Returns the searchable form of a word of the index, which keeps strokes and ligatures.
 pub fn plain(word: &str) -> Cow<'_, str> {
-    if word.is_ascii() {
+    if word.is_ascii() || word.chars().all(|letter| typed_as(letter).is_none()) {
         return word.into();
     }
     let mut plain = String::with_capacity(word.len());
