@@ -15,6 +15,10 @@ use crate::matcher::Matcher;
 /// Up to this many UIDs are looked up. More are filtered from a scan of the mailbox, which reads no records.
 const LOOKUPS_MAX: u64 = 256;
 
+/// A search of at least this many messages of a mailbox counts as a search of the account, as does one of half the mailbox.
+/// Smaller ones are mostly updates for new mail, which is not indexed yet.
+const ACCOUNT_SEARCH_MESSAGES_MIN: usize = 16;
+
 /// The messages that flags and UIDs do not rule out.
 pub(super) struct Candidates {
     pub(super) matcher: Matcher,
@@ -52,9 +56,11 @@ impl MailboxSearch<'_> {
             states.retain(|state| {
                 state.modseq > since && within.contains(state.uid) && !matcher.excludes(state)
             });
-            // A client searches the other mailboxes next, and the index's answer is cached for them.
-            let is_whole = since == ModSeq::ZERO && within.len() >= u64::from(mailbox.messages);
-            let index_scope = if is_whole && !states.is_empty() && !matcher.queries().is_empty() {
+            // A client searches the other mailboxes next, and the index's answer is cached for them. JMAP leaves out the
+            // messages that its other conditions exclude, and those that are also in another mailbox.
+            let is_wide = states.len() >= ACCOUNT_SEARCH_MESSAGES_MIN
+                || since == ModSeq::ZERO && within.len() * 2 >= u64::from(mailbox.messages);
+            let index_scope = if is_wide && !states.is_empty() && !matcher.queries().is_empty() {
                 tables::account(rows)?.usage.messages
             } else {
                 0
