@@ -29,6 +29,7 @@ use crate::matcher::Matcher;
 use crate::order::SortForm;
 use crate::service::SearchService;
 use crate::text::casemap;
+use crate::text_indexes::SCANS_PER_COMMIT;
 use candidates::Candidates;
 
 /// Number of messages prefiltered per row query.
@@ -111,8 +112,18 @@ struct ScanResult {
     messages: Vec<FoundMessage>,
     /// Messages whose bodies were read because they are not indexed.
     unknown: Vec<BlobId>,
+    /// Their total size.
+    unknown_bytes: usize,
     /// Messages that cannot be matched until the text of their attachments has been extracted.
     undecided: Vec<(MessageState, MessageRecord)>,
+}
+
+/// When the messages that a search had to read are indexed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Indexing {
+    AtOnce,
+    /// They are too few to pay for a commit.
+    Deferred,
 }
 
 impl MailboxSearch<'_> {
@@ -180,12 +191,20 @@ impl MailboxSearch<'_> {
         let size = if matcher.reads_bodies() { BATCH_MESSAGES } else { BATCH_SUMMARIES };
         let waits = JointWait::new(CONCURRENT_BATCHES);
         let mut messages = Vec::new();
+        let mut unindexed = 0;
         for some in states.chunks(PREFILTER_BATCH_MESSAGES) {
             let prefiltered = self.prefilter(&matcher, some.to_vec(), with_relevancy).await?;
             let as_found = |state| FoundMessage::new(state, 0);
             let mut found: Vec<_> = prefiltered.matching.iter().map(as_found).collect();
             let batches: Vec<Arc<[_]>> = prefiltered.open.chunks(size).map(Arc::from).collect();
-            let scan = |batch| self.batch(&matcher, batch, with_relevancy, &waits);
+            unindexed +=
+                prefiltered.open.iter().filter(|(_, record)| matcher.is_unindexed(record.blob)).count();
+            let indexing = if used_index && unindexed < SCANS_PER_COMMIT {
+                Indexing::Deferred
+            } else {
+                Indexing::AtOnce
+            };
+            let scan = |batch| self.batch(&matcher, batch, with_relevancy, indexing, &waits);
             let scanned = futures::stream::iter(batches).map(scan).buffered(CONCURRENT_BATCHES);
             found.append(&mut scanned.try_concat().await?);
             found.sort_unstable_by_key(|message| message.uid);
@@ -244,10 +263,18 @@ impl MailboxSearch<'_> {
     }
 
     /// Queues messages for indexing whose bodies had to be read.
-    fn queue_for_indexing(&self, messages: &[BlobId]) {
-        if let Some(indexes) = self.service.text_indexes()
-            && !messages.is_empty()
-        {
+    fn queue_for_indexing(&self, messages: &[BlobId], bytes: usize, indexing: Indexing) {
+        if messages.is_empty() {
+            return;
+        }
+        let Some(indexes) = self.service.text_indexes() else {
+            return;
+        };
+        // Offloaded mail can be indexed only while it is in the cache.
+        let is_local = |blob: &BlobId| self.service.store.content_store().has(self.group, *blob);
+        if indexing == Indexing::Deferred && messages.iter().all(is_local) {
+            indexes.defer_searched(self.group, self.account, messages, bytes);
+        } else {
             indexes.enqueue_searched(self.group, self.account, messages);
         }
     }
@@ -258,6 +285,7 @@ impl MailboxSearch<'_> {
         matcher: &Arc<Matcher>,
         messages: Arc<[(MessageState, MessageRecord)]>,
         with_relevancy: bool,
+        indexing: Indexing,
         waits: &JointWait,
     ) -> Result<Vec<FoundMessage>, StoreError> {
         let budget = self.budget.clone();
@@ -282,10 +310,11 @@ impl MailboxSearch<'_> {
         for mut step in steps.part_of(waits).all().await? {
             scanned.messages.append(&mut step.messages);
             scanned.unknown.append(&mut step.unknown);
+            scanned.unknown_bytes += step.unknown_bytes;
             scanned.undecided.append(&mut step.undecided);
         }
         let extracted = self.extract_and_match(matcher, scanned.undecided, with_relevancy).await;
-        self.queue_for_indexing(&scanned.unknown);
+        self.queue_for_indexing(&scanned.unknown, scanned.unknown_bytes, indexing);
         scanned.messages.append(&mut extracted?);
         Ok(scanned.messages)
     }
@@ -340,6 +369,7 @@ fn scan(
         let matches = matcher.matches(&mut candidate)?;
         if candidate.is_body_read && matcher.is_unindexed(record.blob) {
             scanned.unknown.push(record.blob);
+            scanned.unknown_bytes += record.size as usize;
         }
         let relevancy = if matches && with_relevancy { matcher.relevancy(&mut candidate)? } else { 0 };
         if candidate.content.lacks_extract {

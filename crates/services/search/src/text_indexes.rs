@@ -1,11 +1,12 @@
 //! Full-text indexes, one for each group that has a replica on this node.
 //!
-//! An account is indexed once one of its large mailboxes has been searched: first the messages that this search
-//! scanned, then the rest and all later mail (`text_maintenance.rs`). Accounts that are never searched cost nothing. Each
-//! replica has its own index.
+//! A large account is indexed once it has been searched: first the messages that this search scanned, then the rest and
+//! all later mail (`text_maintenance.rs`). Searches read what is not indexed yet (`deferred.rs`). Accounts that are never
+//! searched cost nothing. Each replica has its own index.
 
 mod accounts;
 mod compaction;
+mod deferred;
 mod queue;
 mod response_cache;
 mod stats;
@@ -33,10 +34,12 @@ use crate::candidate::{Content, ReadExtract};
 use crate::text::indexed_text;
 use accounts::CompleteAccounts;
 use compaction::CompactionState;
+use deferred::DeferredMessages;
 use queue::Queue;
 use response_cache::ResponseCache;
 use stats::IndexStats;
 
+pub(crate) use deferred::SCANS_PER_COMMIT;
 pub(crate) use queue::Batch;
 pub use stats::TextIndexMetrics;
 
@@ -63,6 +66,7 @@ pub struct TextIndexes {
     stats: Mutex<IndexStats>,
     complete_accounts: Mutex<CompleteAccounts>,
     responses: Mutex<ResponseCache>,
+    deferred: Mutex<DeferredMessages>,
     waiting: Mutex<Waiting>,
     arrived: Notify,
     /// Groups whose indexes should be completed immediately.
@@ -121,6 +125,7 @@ impl TextIndexes {
             stats: Mutex::default(),
             complete_accounts: Mutex::default(),
             responses: Mutex::default(),
+            deferred: Mutex::default(),
             waiting: Mutex::new(Waiting {
                 searched: Queue::new(WAITING_MAX),
                 others: Queue::new(WAITING_MAX),
@@ -178,6 +183,32 @@ impl TextIndexes {
     /// Queues messages that a search had to scan.
     pub(crate) fn enqueue_searched(&self, group: GroupId, account: AccountId, messages: &[BlobId]) {
         self.waiting.lock().searched.add(group, account, messages);
+        self.arrived.notify_waiters();
+    }
+
+    /// Notes a few messages that a search had to scan, with their total size, and queues them once the scans in their group
+    /// have cost as much as a commit.
+    pub(crate) fn defer_searched(
+        &self,
+        group: GroupId,
+        account: AccountId,
+        messages: &[BlobId],
+        bytes: usize,
+    ) {
+        let due = self.deferred.lock().add(group, account, messages, bytes);
+        if due.is_empty() {
+            return;
+        }
+        tracing::debug!(
+            group = group.0,
+            scans = due.len(),
+            "queueing messages that searches keep reading for indexing"
+        );
+        // One lock for all, so that they make one batch.
+        let mut waiting = self.waiting.lock();
+        for (account, blob) in due {
+            waiting.searched.add(group, account, &[blob]);
+        }
         self.arrived.notify_waiters();
     }
 
@@ -469,6 +500,7 @@ impl TextIndexes {
     /// The caller holds the lock on `opened`, so no index is opened concurrently.
     fn remove(&self, group: GroupId, opened: &mut LruCache<GroupId, Arc<TextIndex>>) {
         opened.pop(&group);
+        self.deferred.lock().take(group);
         self.compactions.lock().forget(group);
         self.complete_accounts.lock().lost(group);
         if let Err(error) = TextIndex::remove(&self.index_directory(group)) {

@@ -303,6 +303,26 @@ fn searched_account_is_fully_indexed() {
     assert_eq!(indexes.waiting(), all.len());
 }
 
+#[test]
+fn new_messages_are_queued_once_reading_them_has_cost_a_commit() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let indexes = TextIndexes::new(directory.path().to_owned());
+    let blobs: Vec<BlobId> = (0_u8..20).map(|number| BlobId::of(&[number])).collect();
+    // Each arrival is followed by a search, which reads all that have not been indexed.
+    let mut indexed = 0;
+    let mut commits = Vec::new();
+    for arrived in 1..=blobs.len() {
+        indexes.defer_searched(GROUP, ACCOUNT, &blobs[indexed..arrived], 0);
+        if let Some((batch, _)) = indexes.take() {
+            commits.extend(batch.messages.iter().map(|(_, messages)| messages.len()));
+            indexed = arrived;
+        }
+    }
+    assert_eq!(commits, [16]);
+    indexes.defer_searched(GROUP, AccountId([8; 16]), &blobs[..1], 10 << 20);
+    assert_eq!(indexes.waiting(), 1 + 4, "a large message is worth a commit, and the others share it");
+}
+
 #[tokio::test(start_paused = true)]
 async fn searched_messages_interrupt_background_throttling() {
     let directory = tempfile::tempdir().expect("a directory");
