@@ -112,7 +112,9 @@ fn search_finds_what_a_reader_sees_with_and_without_the_index() {
     let mut imap = Imap::login(server.access());
     imap.append_all("INBOX", &[long.into_bytes(), html.into()]);
     let mut client = Jmap::connect(address, &server.access().user).expect("a session");
-    for _ in 0..2 {
+    let indexed_searches =
+        || watch::metric(&server, "facteur_text_search_duration_seconds_count{index=\"used\"}");
+    for round in 0..2 {
         for (text, total) in [
             ("invoice*", 1),
             ("table", 0),
@@ -134,10 +136,15 @@ fn search_finds_what_a_reader_sees_with_and_without_the_index() {
         imap.ok("SELECT INBOX");
         wait::until("the index", || {
             imap.ok("SEARCH BODY needle");
-            let searches =
-                watch::metric(&server, "facteur_text_search_duration_seconds_count{index=\"used\"}")?;
-            (searches > 0.0 && watch::metric(&server, "facteur_text_index_waiting")? < 1.0).then_some(())
+            (indexed_searches()? > 0.0 && watch::metric(&server, "facteur_text_index_waiting")? < 1.0)
+                .then_some(())
         });
+        // Both commands use it in both mailboxes, although the size excludes some messages of INBOX from the query.
+        let before = indexed_searches().expect("a count");
+        imap.ok(format!("ESEARCH IN (personal) BODY absent{round}"));
+        let filter = json!({ "text": format!("missing{round}"), "maxSize": 50 });
+        client.call("Email/query", json!({ "filter": filter })).expect("a result");
+        assert_eq!(indexed_searches(), Some(before + 4.0));
     }
     assert!(imap.ok("SEARCH BODY table").lines().concat().contains("SEARCH 2"));
 }
