@@ -27,7 +27,7 @@ section! {
         /// Size of the cache of message summaries (headers, envelopes and body structures) for FETCH and SEARCH. The
         /// cache of sort and thread keys has the same size again. "auto" is a share of `server.memory_budget_bytes`.
         summary_cache_bytes: Auto<ByteSize> = "auto" in "0" to "1TiB";
-        /// Whether to build a full-text index of an account's mail once one of its large mailboxes has been searched.
+        /// Whether to build a full-text index of an account with 500 messages or more once it has been searched.
         /// The index needs half to two thirds of the size of the indexed text, and does not use disk space that new
         /// mail will soon need.
         full_text_index: bool = "true";
