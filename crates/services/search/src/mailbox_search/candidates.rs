@@ -7,17 +7,10 @@ use mailstore::message::MessageState;
 use mailstore::query::MailboxRef;
 use mailstore::search::{Comparator, SearchKey};
 use mailstore::{ModSeq, Rejection, StoreError, UidSet};
-use mailstore_engine::read;
+use mailstore_engine::read::{self, CountedFlag};
 
 use super::MailboxSearch;
 use crate::matcher::Matcher;
-
-/// Up to this many UIDs are looked up. More are filtered from a scan of the mailbox, which reads no records.
-const LOOKUPS_MAX: u64 = 256;
-
-/// A search of at least this many messages of a mailbox counts as a search of the account, as does one of half the mailbox.
-/// Smaller ones are mostly updates for new mail, which is not indexed yet.
-const ACCOUNT_SEARCH_MESSAGES_MIN: usize = 16;
 
 /// The messages that flags and UIDs do not rule out.
 pub(super) struct Candidates {
@@ -44,18 +37,11 @@ impl MailboxSearch<'_> {
             let reference = MailboxRef::Id(id);
             let mailbox = read::mailbox(rows, &reference)?.ok_or(Rejection::NoSuchMailbox)?;
             let matcher = Matcher::new(&key, comparator, &mailbox.keywords);
-            let mut states = if counts_rule_out(&key, &mailbox) {
-                Vec::new()
-            } else if within.len() <= LOOKUPS_MAX {
-                let present = read::present_messages(rows, id, &within, usize::MAX)?;
-                let uids: UidSet = present.iter().map(|record| record.uid).collect();
-                read::states(rows, id, &uids)?
-            } else {
-                tables::changes(rows, &reference, since)?.changed
+            let mut states = match rarest_flag(&key, &mailbox) {
+                Some(flag) => read::counted_states(rows, id, flag, &within)?,
+                None => read::present_states(rows, id, &within)?,
             };
-            states.retain(|state| {
-                state.modseq > since && within.contains(state.uid) && !matcher.excludes(state)
-            });
+            states.retain(|state| state.modseq > since && !matcher.excludes(state));
             // A client searches the other mailboxes next, and the index's answer is cached for them. JMAP leaves out the
             // messages that its other conditions exclude, and those that are also in another mailbox.
             let is_wide = states.len() >= ACCOUNT_SEARCH_MESSAGES_MIN
@@ -72,12 +58,16 @@ impl MailboxSearch<'_> {
     }
 }
 
-/// Returns whether the mailbox's counts show that no message matches.
-fn counts_rule_out(key: &SearchKey, mailbox: &Mailbox) -> bool {
+/// Returns the counted condition that every match meets, and that the fewest messages do.
+fn rarest_flag(key: &SearchKey, mailbox: &Mailbox) -> Option<CountedFlag> {
     match key {
-        SearchKey::And(keys) => keys.iter().any(|key| counts_rule_out(key, mailbox)),
-        SearchKey::Flag(SystemFlag::Deleted) => mailbox.deleted == 0,
-        SearchKey::Not(key) => mailbox.unseen == 0 && matches!(**key, SearchKey::Flag(SystemFlag::Seen)),
-        _ => false,
+        SearchKey::And(keys) => {
+            keys.iter().filter_map(|key| rarest_flag(key, mailbox)).min_by_key(|flag| flag.count(mailbox))
+        }
+        SearchKey::Flag(SystemFlag::Deleted) => Some(CountedFlag::Deleted),
+        SearchKey::Not(key) if matches!(**key, SearchKey::Flag(SystemFlag::Seen)) => {
+            Some(CountedFlag::Unseen)
+        }
+        _ => None,
     }
 }
