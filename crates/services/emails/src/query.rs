@@ -3,6 +3,7 @@
 mod evaluation;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -18,6 +19,7 @@ use tokio::time::Instant;
 
 use crate::log;
 use crate::service::{EmailService, HeldView};
+use crate::view::Newest;
 use crate::views::Viewer;
 pub(crate) use evaluation::Findings;
 use evaluation::{ContentKeys, Listing};
@@ -136,9 +138,18 @@ impl EmailService {
         let mut findings = Findings::of(query);
         let until = Instant::now() + SEARCH_TIME_MAX;
         let mut view = self.current(viewer).await?;
+        if let Some(mailbox) = listed_by_arrival(query) {
+            let collapses_threads = query.collapses_threads;
+            let (view, Newest { ids, total, examined }) =
+                self.compute(view, move |view| view.newest(mailbox, collapses_threads, wanted)).await?;
+            self.examined.fetch_add(examined as u64, Ordering::Relaxed);
+            self.views.lock().resize(viewer, view.bytes());
+            return Ok((view, Listing { ids, total }));
+        }
         if let Some(listing) = Findings::repeat(&view, query, wanted) {
             return Ok((view, listing));
         }
+        self.examined.fetch_add(view.len() as u64, Ordering::Relaxed);
         findings.reuse(&mut view);
         // What the content says about an Email never changes, so the account's other calls need not wait for it.
         for round in 0.. {
@@ -221,6 +232,24 @@ async fn are_in_place(emails: &[LocatedEmail], search: TextSearch<'_>) -> Result
         }
     }
     Ok(true)
+}
+
+/// Returns the mailbox, if a query lists all of it with the newest first.
+fn listed_by_arrival(query: &EmailQuery) -> Option<MailboxId> {
+    let is_by_arrival = query
+        .sort
+        .iter()
+        .all(|comparator| comparator.property == SortProperty::Received && comparator.is_descending);
+    let mailbox = query.filter.required_mailbox()?;
+    (is_by_arrival && admits_all_of(&query.filter, mailbox)).then_some(mailbox)
+}
+
+/// Returns whether a filter asks for nothing but this mailbox.
+fn admits_all_of(filter: &Filter, mailbox: MailboxId) -> bool {
+    match filter {
+        Filter::All(operands) => operands.iter().all(|operand| admits_all_of(operand, mailbox)),
+        other => *other == Filter::InMailbox(mailbox),
+    }
 }
 
 /// Returns whether the order needs the summaries.

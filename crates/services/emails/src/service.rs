@@ -39,6 +39,7 @@ pub struct EmailService {
     pub(crate) store: AccountStore,
     pub(crate) views: Mutex<Views>,
     loads: AtomicU64,
+    pub(crate) examined: AtomicU64,
     pub(crate) part_sizes: Arc<PartSizes>,
 }
 
@@ -50,6 +51,7 @@ impl EmailService {
             store,
             views: Mutex::new(Views::new(bytes_max)),
             loads: AtomicU64::new(0),
+            examined: AtomicU64::new(0),
             part_sizes: Arc::default(),
         }
     }
@@ -57,6 +59,11 @@ impl EmailService {
     /// Returns how often a whole account has been loaded.
     pub fn loads(&self) -> u64 {
         self.loads.load(Ordering::Relaxed)
+    }
+
+    /// Returns an upper bound on the number of Emails that queries have examined.
+    pub fn examined(&self) -> u64 {
+        self.examined.load(Ordering::Relaxed)
     }
 
     /// See [`Emails::snapshot`](mailstore::ports::Emails::snapshot).

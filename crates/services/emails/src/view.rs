@@ -1,5 +1,6 @@
 //! One account's Emails, threads and mailboxes in memory.
 
+mod newest;
 mod refresh;
 mod shared;
 mod update;
@@ -21,6 +22,8 @@ use mailstore::mailbox::Mailbox;
 use mailstore::message::{EmailId, ThreadId};
 use mailstore::{MailboxId, ModSeq, Uid};
 
+pub(crate) use self::newest::Newest;
+use self::newest::Order;
 use self::shared::SharedIndex;
 use crate::query::Findings;
 
@@ -73,6 +76,8 @@ pub(crate) struct MailboxEntry {
     counts: Counts,
     /// The mailbox's visible messages.
     pub(crate) messages: BTreeMap<Uid, EmailId>,
+    /// Set once a client has listed the mailbox by arrival.
+    order: Option<Order>,
 }
 
 #[derive(Clone, Default)]
@@ -147,6 +152,7 @@ impl View {
     pub(crate) fn bytes(&self) -> usize {
         self.emails.len() * EMAIL_BYTES
             + (1 + self.mailboxes.len()) * MAILBOX_BYTES
+            + self.order_bytes()
             + self.sort_keys.as_ref().map_or(0, Findings::bytes)
             + self.shared.as_ref().map_or(0, |shared| shared.bytes(self.emails.len()))
     }

@@ -191,6 +191,12 @@ impl Node {
         self.emails.loads()
     }
 
+    /// Returns an upper bound on the number of Emails that JMAP's queries have examined.
+    #[must_use]
+    pub fn emails_examined(&self) -> u64 {
+        self.emails.examined()
+    }
+
     /// Returns the pace at which users' downloads read mail.
     #[must_use]
     pub fn download_pace(&self) -> throttle::DiskPace {

@@ -178,6 +178,9 @@ impl View {
         if let Some(thread) = self.emails.get(&id).and_then(Entry::thread) {
             self.uncount(thread);
         }
+        if !self.changed.contains_key(&id) {
+            self.reorder(id, |order, place| order.remove(&place));
+        }
         self.changed.entry(id).or_default();
         self.emails.entry(id).or_default()
     }
@@ -191,6 +194,7 @@ impl MailboxEntry {
             sort_order: 0,
             counts: Counts::default(),
             messages: BTreeMap::new(),
+            order: None,
         }
     }
 }

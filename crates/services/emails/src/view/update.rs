@@ -33,6 +33,7 @@ impl View {
             && self.index_email(id, stamps.get(&id).copied(), &mut update, &mut threads).is_some()
         {
             self.changed.pop_first();
+            self.reorder(id, BTreeSet::insert);
         }
         self.index_threads(threads, &mut update);
         if self.changed.is_empty() {

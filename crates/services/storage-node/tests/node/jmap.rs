@@ -3,6 +3,7 @@
 mod access;
 mod changes;
 mod contention;
+mod costs;
 mod draft_versions;
 mod drafts;
 mod edits;
