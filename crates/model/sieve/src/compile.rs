@@ -30,6 +30,7 @@ pub struct Script {
     /// The number of local variables.
     pub(crate) variables: usize,
     includes: Vec<(Location, String)>,
+    has_mailboxexists: bool,
     regex_bytes: usize,
 }
 
@@ -58,6 +59,7 @@ impl Script {
             extensions: compiler.enabled,
             variables: compiler.variables.len(),
             includes: compiler.includes,
+            has_mailboxexists: compiler.has_mailboxexists,
             regex_bytes: options.regex_bytes_max - compiler.regex_bytes_left,
         })
     }
@@ -70,6 +72,11 @@ impl Script {
     /// Returns the scripts that this script may include, so that the caller can prefetch them.
     pub fn includes(&self) -> &[(Location, String)] {
         &self.includes
+    }
+
+    /// Returns whether the script has the test `mailboxexists`. Most that require "mailbox" only use `:create`.
+    pub fn has_mailboxexists(&self) -> bool {
+        self.has_mailboxexists
     }
 
     /// Returns the source size in bytes.
@@ -98,6 +105,7 @@ pub(crate) struct Compiler<'o> {
     /// The names of the enclosing loops (RFC 5703 §3).
     loops: Vec<Option<String>>,
     includes: Vec<(Location, String)>,
+    has_mailboxexists: bool,
     commands_left: usize,
     regex_bytes_left: usize,
     diagnostics: Vec<Diagnostic>,
@@ -115,6 +123,7 @@ impl<'o> Compiler<'o> {
             variables: Variables::default(),
             loops: Vec::new(),
             includes: Vec::new(),
+            has_mailboxexists: false,
             commands_left: options.commands_max,
             regex_bytes_left: options.regex_bytes_max,
             diagnostics: Vec::new(),

@@ -10,7 +10,7 @@ use mailstore::name::MailboxName;
 use mailstore::name_style::NameStyle;
 use mailstore::ports::content::INLINE_MESSAGE_BYTES_MAX;
 use mailstore::ports::{DeliveryContent, DeliveryEnvelope, StoredBlob, store_content};
-use mailstore::query::MailboxTree;
+use mailstore::query::MailboxRef;
 use mailstore::script::TrackingKey;
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
@@ -124,11 +124,6 @@ impl Incoming<'_> {
         }
     }
 
-    /// Returns the account's mailboxes, in time linear in their number.
-    pub async fn mailboxes(&self) -> Result<MailboxTree, StoreError> {
-        self.query(|rows| read::mailbox_tree(rows).map_err(StoreError::from)).await
-    }
-
     /// Returns whether the account has an unexpired tracking record with this key.
     pub async fn is_remembered(&self, memory: TrackingKey) -> Result<bool, StoreError> {
         let now = self.store.steady_now();
@@ -186,7 +181,10 @@ impl Incoming<'_> {
         }
         let mailbox = match self.detail_names.as_slice() {
             [] => MailboxName::inbox(),
-            names => mailbox_of(names, &self.mailboxes().await?),
+            names => {
+                let names = names.to_vec();
+                self.query(move |rows| detail_mailbox(rows, &names)).await?
+            }
         };
         let keep = Keep { mailbox, ..Keep::inbox() };
         Ok(Decision { keeps: vec![keep], ..Decision::default() })
@@ -202,9 +200,32 @@ pub(crate) fn detail_names(detail: Option<&str>, style: Option<&NameStyle>) -> V
     [Some(MailboxName::parse(detail)), shown].into_iter().flatten().flatten().collect()
 }
 
+/// Returns the mailbox that a detail with these names selects. It scans the account's names only if none is spelt exactly so.
+pub(crate) fn detail_mailbox(rows: &dyn ReadRows, names: &[MailboxName]) -> Result<MailboxName, StoreError> {
+    if names.is_empty() {
+        return Ok(MailboxName::inbox());
+    }
+    let exact = mailbox_of(names, &with_ancestors(rows, names.to_vec())?);
+    if !exact.is_inbox() && names.contains(&exact) {
+        return Ok(exact);
+    }
+    let lowercase: Vec<_> = names.iter().map(|name| name.as_str().to_lowercase()).collect();
+    let similar = read::names_where(rows, &|known| lowercase.contains(&known.to_lowercase()))?;
+    Ok(mailbox_of(names, &with_ancestors(rows, similar)?))
+}
+
+/// Reads the mailboxes with these names, and those above them, of which one may be Trash.
+fn with_ancestors(rows: &dyn ReadRows, names: Vec<MailboxName>) -> Result<Vec<Mailbox>, StoreError> {
+    let mut mailboxes = Vec::new();
+    for name in names.into_iter().flat_map(|name| std::iter::successors(Some(name), MailboxName::parent)) {
+        mailboxes.extend(read::mailbox(rows, &MailboxRef::Name(name))?);
+    }
+    Ok(mailboxes)
+}
+
 /// Returns the first of these mailboxes that a sender may choose, failing that one that differs only in case, or else INBOX.
-pub(crate) fn mailbox_of(names: &[MailboxName], mailboxes: &MailboxTree) -> MailboxName {
-    let all = || mailboxes.entries.iter().filter_map(|entry| entry.mailbox.as_ref());
+fn mailbox_of(names: &[MailboxName], mailboxes: &[Mailbox]) -> MailboxName {
+    let all = || mailboxes.iter();
     let trashes: Vec<_> = all().filter(|mailbox| mailbox.is_trash()).collect();
     let existing = all().filter(|mailbox| is_open_to_senders(mailbox, &trashes)).map(|mailbox| &mailbox.name);
     let exact = names.iter().find(|name| existing.clone().any(|known| known == *name));
@@ -227,16 +248,21 @@ fn is_open_to_senders(mailbox: &Mailbox, trashes: &[&Mailbox]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
+    use mailstore::account::NewAccount;
+    use mailstore::address::Address;
+    use mailstore::command::{AccountCommand, Command, Entry, Subject};
     use mailstore::ids::{MailboxId, ModSeq, UidValidity};
-    use mailstore::query::TreeEntry;
     use mailstore::time::Timestamp;
+    use mailstore_engine::rows::{MemoryRows, RowsError};
 
     use super::*;
 
-    fn tree(names: &[&str]) -> MailboxTree {
+    fn tree(names: &[&str]) -> Vec<Mailbox> {
         let entries = names.iter().map(|name| {
             let name = MailboxName::parse(name).expect("a name");
-            let mailbox = Mailbox {
+            Mailbox {
                 id: MailboxId(1),
                 name: name.clone(),
                 uid_validity: UidValidity::new(1).expect("not zero"),
@@ -253,10 +279,9 @@ mod tests {
                 keywords: Vec::new(),
                 created: Timestamp(0),
                 is_virtual: name.as_str() == "All",
-            };
-            TreeEntry { name, mailbox: Some(mailbox), subscribed: true }
+            }
         });
-        MailboxTree { entries: entries.collect(), ..MailboxTree::default() }
+        entries.collect()
     }
 
     fn check(detail: &str, expected: &str) {
@@ -281,6 +306,60 @@ mod tests {
         let courier = NameStyle::new("INBOX.", ".", false).expect("a style");
         let names = detail_names(Some(detail), Some(&courier));
         assert_eq!(mailbox_of(&names, &mailboxes), expected, "{detail}");
+    }
+
+    /// Counts scans.
+    struct ScannedRows(MemoryRows, Cell<u32>);
+
+    impl ReadRows for ScannedRows {
+        fn get(&self, key: &[u8]) -> Result<Option<Bytes>, RowsError> {
+            self.0.get(key)
+        }
+
+        fn scan(
+            &self,
+            start: &[u8],
+            end: &[u8],
+            visit: &mut dyn FnMut(&[u8], &Bytes) -> bool,
+        ) -> Result<(), RowsError> {
+            self.1.set(self.1.get() + 1);
+            self.0.scan(start, end, visit)
+        }
+    }
+
+    #[test]
+    fn detail_that_is_spelt_exactly_needs_no_scan() {
+        let name = |text: &str| MailboxName::parse(text).expect("a name");
+        let account = NewAccount {
+            address: Address::parse("demo@example.org").expect("an address"),
+            credentials: Default::default(),
+            limits: Default::default(),
+            mailboxes: vec![
+                (name("Bin"), SpecialUse::TRASH),
+                (name("Bin/Old"), SpecialUse::NONE),
+                (name("Lists/Rust"), SpecialUse::NONE),
+            ],
+        };
+        let entry = Entry {
+            subject: Subject::Account(AccountId([1; 16])),
+            request: None,
+            time: Timestamp(1_000),
+            command: Command::Account(AccountCommand::Create(account)),
+            inline_blobs: Vec::new(),
+            policy: None,
+        };
+        let mut rows = ScannedRows(MemoryRows::new(), Cell::new(0));
+        mailstore_engine::apply(&mut rows.0, 1, &entry).expect("intact rows").reply.expect("an account");
+        for (detail, expected, scans) in [
+            ("Lists/Rust", "Lists/Rust", 0),
+            ("lists/rust", "Lists/Rust", 1),
+            ("Lists/Go", "INBOX", 1),
+            ("Bin/Old", "INBOX", 1),
+            ("bin/old", "INBOX", 1),
+        ] {
+            assert_eq!(detail_mailbox(&rows, &[name(detail)]), Ok(name(expected)), "{detail}");
+            assert_eq!(rows.1.take(), scans, "{detail}");
+        }
     }
 
     #[test]

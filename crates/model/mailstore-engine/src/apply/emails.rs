@@ -100,7 +100,8 @@ fn edit(steps: &mut Steps<'_>, command: &EditCommand) -> Result<Refusals, TableE
     carry_out(steps, Operation::Update, plans, &mut refusals)?;
 
     let found = locate::copies(steps.rows(), command, destroy.iter())?;
-    let mailboxes = if keeps_drafts { read::mailboxes(steps.rows())? } else { Vec::new() };
+    let mailboxes =
+        if keeps_drafts && !destroy.is_empty() { read::mailboxes(steps.rows())? } else { Vec::new() };
     let of_drafts = mailboxes.iter().filter(|mailbox| mailbox.special_use.contains(SpecialUse::DRAFTS));
     let of_drafts: Vec<_> = of_drafts.map(|mailbox| mailbox.id).collect();
     let plans = destroy.iter().map(|id| {

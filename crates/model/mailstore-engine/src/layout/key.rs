@@ -135,10 +135,13 @@ pub(crate) fn names_below(parent: &MailboxName) -> KeyRange {
 
 /// Decodes the name from its key.
 pub(crate) fn name_in(key: &[u8]) -> Result<MailboxName, DecodeError> {
-    const INVALID: DecodeError = DecodeError::Invalid("name key");
-    let text = key.get(1..).ok_or(INVALID)?;
-    let text = std::str::from_utf8(text).map_err(|_| INVALID)?;
-    MailboxName::parse(text).map_err(|_| INVALID)
+    MailboxName::parse(name_text_in(key)?).map_err(|_| DecodeError::Invalid("name key"))
+}
+
+/// Returns the text of the name in its key, unchecked.
+pub(crate) fn name_text_in(key: &[u8]) -> Result<&str, DecodeError> {
+    let text = key.get(1..).and_then(|text| std::str::from_utf8(text).ok());
+    text.ok_or(DecodeError::Invalid("name key"))
 }
 
 pub(crate) fn mailbox(id: MailboxId) -> Vec<u8> {

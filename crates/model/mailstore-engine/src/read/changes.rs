@@ -13,6 +13,7 @@ use mailstore::flags::SystemFlag;
 use mailstore::ids::{MailboxId, ModSeq, Uid};
 use mailstore::mailbox::Mailbox;
 use mailstore::message::MessageState;
+use mailstore::name::MailboxName;
 use mailstore::query::{MailboxChanges, MailboxRef, MailboxSummary, MailboxTree, TreeEntry, Vanished};
 use mailstore::uid_set::UidSet;
 
@@ -67,6 +68,21 @@ pub fn mailbox_tree(rows: &dyn ReadRows) -> Result<MailboxTree, ReadError> {
         tree.unsubscribed = super::rights::unsubscribed(rows)?;
     }
     Ok(tree)
+}
+
+/// Returns the matching names of mailboxes and subscriptions, sorted. Decodes no mailbox.
+pub fn names_where(
+    rows: &dyn ReadRows,
+    is_match: &dyn Fn(&str) -> bool,
+) -> Result<Vec<MailboxName>, ReadError> {
+    let mut names = Vec::new();
+    scan(rows, &key::names(), &mut |key, _| {
+        if is_match(key::name_text_in(key)?) {
+            names.push(key::name_in(key)?);
+        }
+        Ok(true)
+    })?;
+    Ok(names)
 }
 
 /// Returns all mailboxes, ascending by ID.

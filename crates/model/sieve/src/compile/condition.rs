@@ -85,6 +85,7 @@ impl Compiler<'_> {
                 matcher: self.matcher(&mut arguments)?,
             },
             "mailboxexists" => {
+                self.has_mailboxexists = true;
                 ExternalTest::MailboxExists(arguments.next_list("a list of mailbox names", self)?)
             }
             "mailboxidexists" => {

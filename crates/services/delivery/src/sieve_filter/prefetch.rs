@@ -9,7 +9,7 @@ use sieve::{Extension, Extensions};
 
 use super::environment::{KnownMailbox, TIME_ZONE_ENTRY};
 use super::site::NamedScript;
-use crate::incoming::{Incoming, mailbox_of};
+use crate::incoming::{Incoming, detail_mailbox};
 
 /// The account data that is read before scripts run.
 pub(super) struct Prefetched {
@@ -28,27 +28,21 @@ impl Prefetched {
         let is_open = required.has(Extension::Include) || required.has(Extension::Ihave);
         let may = |any: &[Extension]| is_open || any.iter().any(|extension| required.has(*extension));
         let annotations = annotation_queries(may(&[Extension::Mboxmetadata, Extension::Servermetadata]));
-        let asks_for_mailboxes =
-            may(&[Extension::Mailbox, Extension::Mailboxid, Extension::Mboxmetadata, Extension::SpecialUse]);
+        let asks_for_mailboxes = may(&[Extension::Mailboxid, Extension::Mboxmetadata, Extension::SpecialUse])
+            || scripts.iter().any(|named| named.script.has_mailboxexists());
         let account = incoming.account;
         let detail_names = incoming.detail_names.clone();
         let known = incoming.query(move |rows| {
             let found = annotations.iter().map(|query| tables::annotations(rows, account, query));
             let annotations = found.collect::<Result<Vec<_>, _>>()?.concat();
-            let inbox = MailboxName::inbox();
-            if detail_names.is_empty() && !asks_for_mailboxes {
-                return Ok(Self {
-                    mailboxes: KnownMailbox::read(rows, std::slice::from_ref(&inbox))?,
-                    usual: inbox,
-                    annotations,
-                });
-            }
-            let tree = read::mailbox_tree(rows)?;
-            Ok(Self {
-                usual: mailbox_of(&detail_names, &tree),
-                mailboxes: KnownMailbox::among(tree.entries.into_iter().filter_map(|entry| entry.mailbox)),
-                annotations,
-            })
+            let mailboxes = if asks_for_mailboxes {
+                KnownMailbox::among(
+                    read::mailbox_tree(rows)?.entries.into_iter().filter_map(|entry| entry.mailbox),
+                )
+            } else {
+                KnownMailbox::read(rows, &[MailboxName::inbox()])?
+            };
+            Ok(Self { usual: detail_mailbox(rows, &detail_names)?, mailboxes, annotations })
         });
         known.await
     }
