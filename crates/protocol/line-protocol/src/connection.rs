@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use listener::{
     AdmissionPermit, Client, Limit, PreAuthConnection, Protection, Transport, is_unexpected_header,
@@ -75,6 +76,23 @@ impl Connection {
     /// Fails if the client does not read.
     pub async fn checkpoint(&mut self) -> io::Result<()> {
         self.transport.checkpoint().await
+    }
+
+    /// Returns the input that has arrived after the current command.
+    #[must_use]
+    pub fn unread(&self) -> &[u8] {
+        self.transport.unread()
+    }
+
+    /// Returns how long reads and writes have waited for the client so far.
+    #[must_use]
+    pub fn waited(&self) -> Duration {
+        self.transport.waited()
+    }
+
+    /// Counts memory from which replies are yet to be written as buffered, until the connection waits for input.
+    pub fn set_pending_bytes(&mut self, bytes: usize) {
+        self.transport.set_pending_bytes(bytes);
     }
 
     /// Waits until the client has been sent all earlier replies.

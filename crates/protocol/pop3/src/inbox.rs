@@ -2,6 +2,7 @@
 //!
 //! The ports retry internally: the client sees the loss of a storage node as a slow command, and any error is final.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -74,30 +75,73 @@ impl Inbox {
             inbox: self.clone(),
             mailbox,
             permit: ReadPermit::of(&found.batch),
+            beginning: None,
             rest: Some(ContentRange { uid, offset: 0, length }),
             stream: is_whole.then(|| futures::stream::iter(chunks).boxed()),
             caller: self.session.caller(),
         })
     }
 
-    async fn find(&self, mailbox: MailboxId, uid: Uid) -> Result<FoundMessages, StoreError> {
+    /// Returns the first `length` bytes of those messages that the leader has at hand.
+    pub(crate) async fn beginnings(
+        &self,
+        mailbox: MailboxId,
+        uids: UidSet,
+        length: u32,
+    ) -> Result<BTreeMap<Uid, Bytes>, StoreError> {
+        let found = self.small_read(mailbox, uids, MessageParts::default(), length).await?;
+        let mut beginnings = BTreeMap::new();
+        for chunks in found.content.chunk_by(|one, other| one.range == other.range) {
+            if let Some(last) = chunks.last().filter(|chunk| chunk.last && !chunk.missing)
+                && let Some(message) = found.batch.get(last.range as usize)
+            {
+                // The copy frees the larger buffers that the chunks may be slices of.
+                let pieces: Vec<&[u8]> = chunks.iter().map(|chunk| &chunk.bytes[..]).collect();
+                beginnings.insert(message.record.uid, Bytes::from(pieces.concat()));
+            }
+        }
+        Ok(beginnings)
+    }
+
+    /// Like [`read`](Self::read), for a message whose beginning has been read.
+    pub(crate) fn resume(&self, mailbox: MailboxId, message: &Message, beginning: Bytes) -> Content {
+        let offset = u32::try_from(beginning.len()).unwrap_or(u32::MAX);
+        let rest = ContentRange { uid: message.uid, offset, length: message.size.saturating_sub(offset) };
+        Content {
+            inbox: self.clone(),
+            mailbox,
+            permit: None,
+            beginning: Some(beginning),
+            rest: (rest.length > 0).then_some(rest),
+            stream: None,
+            caller: self.session.caller(),
+        }
+    }
+
+    async fn small_read(
+        &self,
+        mailbox: MailboxId,
+        uids: UidSet,
+        parts: MessageParts,
+        length: u32,
+    ) -> Result<FoundMessages, StoreError> {
         let mail = &self.mail;
-        let parts = MessageParts { permit: true, ..MessageParts::default() };
         let read = &SmallRead {
             mailbox: MailboxRef::Id(mailbox),
             since: ModSeq::MAX,
-            messages: WantedMessages {
-                uids: UidSet::range(uid, uid),
-                parts,
-                offset: 0,
-                length: u32::MAX,
-                content_bytes_max: BYTES_MAX,
-            },
+            messages: WantedMessages { uids, parts, offset: 0, length, content_bytes_max: BYTES_MAX },
         };
         let small =
             self.session.call("small_read", |caller| async move { mail.small_read(&caller, read).await });
-        if let Some(small) = small.await?.filter(|small| small.messages.answered.contains(uid)) {
-            return Ok(small.messages);
+        Ok(small.await?.unwrap_or_default().messages)
+    }
+
+    async fn find(&self, mailbox: MailboxId, uid: Uid) -> Result<FoundMessages, StoreError> {
+        let mail = &self.mail;
+        let parts = MessageParts { permit: true, ..MessageParts::default() };
+        let found = self.small_read(mailbox, UidSet::range(uid, uid), parts, u32::MAX).await?;
+        if found.answered.contains(uid) {
+            return Ok(found);
         }
         let result = self.session.call("messages", |caller| async move {
             mail.messages(&caller, mailbox, UidSet::range(uid, uid), parts).await
@@ -157,6 +201,8 @@ pub(crate) struct Content {
     mailbox: MailboxId,
     /// The leader's permit, if it issued one, which lets any replica serve the content.
     permit: Option<ReadPermit>,
+    /// The first bytes, if they were read ahead and have yet to be returned.
+    beginning: Option<Bytes>,
     /// The range that remains to be read.
     rest: Option<ContentRange>,
     stream: Option<BoxStream<Result<ContentChunk, StoreError>>>,
@@ -167,6 +213,9 @@ pub(crate) struct Content {
 impl Content {
     /// Returns the next chunk, or `None` at the end.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, StoreError> {
+        if let Some(beginning) = self.beginning.take() {
+            return Ok(Some(beginning));
+        }
         while let Some(range) = self.rest {
             let stream = match &mut self.stream {
                 Some(stream) => stream,

@@ -15,6 +15,7 @@ mod inbox;
 mod lines;
 mod maildrop;
 mod options;
+mod read_ahead;
 mod reply;
 mod session;
 

@@ -20,6 +20,7 @@ use crate::inbox::Inbox;
 use crate::lines::MultilineEncoder;
 use crate::maildrop::{Maildrop, Message};
 use crate::options::Pop3Options;
+use crate::read_ahead::ReadAhead;
 use crate::reply::Reply;
 
 type Failure = line_protocol::Failure<Reply>;
@@ -56,6 +57,7 @@ struct Pop3 {
 struct Authenticated {
     inbox: Inbox,
     maildrop: Maildrop,
+    read_ahead: ReadAhead,
 }
 
 #[async_trait]
@@ -137,7 +139,7 @@ impl Session for Pop3 {
         let inbox =
             Inbox { mail: Arc::clone(&self.mail), environment: Arc::clone(&self.environment), session };
         let maildrop = inbox.open().await?;
-        self.open = Some(Authenticated { inbox, maildrop });
+        self.open = Some(Authenticated { inbox, maildrop, read_ahead: ReadAhead::default() });
         Ok(())
     }
 
@@ -146,7 +148,7 @@ impl Session for Pop3 {
         let open = self.open.take();
         let marks_read = self.marks_read;
         let ending = async move {
-            let Some(Authenticated { inbox, maildrop }) = open else {
+            let Some(Authenticated { inbox, maildrop, .. }) = open else {
                 return Ok(());
             };
             let removed =
@@ -226,11 +228,10 @@ impl Pop3 {
         wanted: Option<u32>,
         connection: &mut Connection,
     ) -> Result<Next<Reply>, Failure> {
-        let Authenticated { inbox, maildrop } = self.opened()?;
+        let Authenticated { inbox, maildrop, read_ahead } = self.opened()?;
         let message = maildrop.get(number).ok_or_else(no_message)?;
-        let uid = message.uid;
         let size = message.size;
-        let mut content = inbox.read(maildrop.mailbox, uid).await?;
+        let mut content = read_ahead.read(inbox, maildrop, message, wanted, connection).await?;
         let mut chunk = content.next().await?;
         // JavaMail parses the size from a reply of this form, which is that of RFC 1939 §5.
         connection.write_reply(&Reply::ok(format!("{size} octets")));

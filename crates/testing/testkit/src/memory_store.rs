@@ -61,6 +61,8 @@ struct State {
     sessions_max: usize,
     /// Whether sessions may change their account's limits, as some master users may.
     sessions_set_limits: bool,
+    /// Whether a small read returns as much as that of a storage node.
+    has_full_small_reads: bool,
     /// Users' self-service options for deleted mail, if it is retained.
     deleted: Option<SelfServicePolicy>,
     /// The accounts of submission servers.
@@ -121,6 +123,7 @@ impl MemoryStore {
             next_session: 1,
             sessions_max: usize::MAX,
             sessions_set_limits: false,
+            has_full_small_reads: false,
             deleted: None,
             submission_users: HashSet::new(),
             faults: Vec::new(),
@@ -236,6 +239,11 @@ impl MemoryStore {
     /// Rejects logins while this many sessions exist.
     pub fn limit_sessions(&self, sessions_max: usize) {
         self.state.lock().sessions_max = sessions_max;
+    }
+
+    /// Makes a small read return all messages that fit, as a storage node does, instead of only the first.
+    pub fn serve_full_small_reads(&self) {
+        self.state.lock().has_full_small_reads = true;
     }
 
     /// Allows every session to change its account's limits, as for a privileged master user.

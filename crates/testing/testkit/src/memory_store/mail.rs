@@ -232,24 +232,33 @@ impl Mail for MemoryStore {
         Ok(changes)
     }
 
-    /// Serves only FETCH, and only with its first message, so that tests also see what follows an incomplete response.
+    /// Serves only FETCH, and by default only with its first message, so that tests also see what follows an incomplete response.
     async fn small_read(
         &self,
         caller: &Caller,
         read: &SmallRead,
     ) -> Result<Option<SmallResponse>, StoreError> {
         let wanted = &read.messages;
-        let Some(uid) = wanted.uids.first() else {
-            return Ok(None);
+        let is_full = self.state.lock().has_full_small_reads;
+        let answered = match wanted.uids.first() {
+            None => return Ok(None),
+            Some(_) if is_full => wanted.uids.clone(),
+            Some(uid) => UidSet::range(uid, uid),
         };
         let changes = self.changes(caller, &read.mailbox, read.since).await?;
-        let (mailbox, answered) = (changes.mailbox.id, UidSet::range(uid, uid));
+        let mailbox = changes.mailbox.id;
         let batches = self.messages(caller, mailbox, answered.clone(), wanted.parts).await?;
         let batch = batches.try_concat().await?;
-        let range = ContentRange { uid, offset: wanted.offset, length: wanted.length };
+        let mut room = wanted.content_bytes_max;
+        let fitting = batch.iter().map_while(|FetchedMessage { record, .. }| {
+            let length = record.size.saturating_sub(wanted.offset).min(wanted.length);
+            room = room.checked_sub(if is_full { length.max(1) } else { record.size.saturating_add(1) })?;
+            Some(ContentRange { uid: record.uid, offset: wanted.offset, length: wanted.length })
+        });
+        let ranges: Vec<_> = fitting.collect();
         let mut content = Vec::new();
-        if batch.first().is_some_and(|message| message.record.size < wanted.content_bytes_max) {
-            let chunks = self.content(caller, mailbox, vec![range]).await?;
+        if !ranges.is_empty() {
+            let chunks = self.content(caller, mailbox, ranges).await?;
             content = chunks.try_collect().await.unwrap_or_default();
         }
         Ok(Some(SmallResponse {
