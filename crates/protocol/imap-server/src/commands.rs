@@ -31,6 +31,7 @@ mod metadata;
 mod names;
 mod namespace;
 mod notify;
+mod pipeline;
 mod post_command;
 mod quota;
 mod rename;
@@ -69,11 +70,12 @@ use running::{RunningCommand, write_completion};
 
 pub(crate) use fetch::announce_new;
 pub(crate) use notify::send_updates;
+pub(crate) use pipeline::Pipeline;
 
 /// Executes one client input, from parsing to the tagged response.
 pub(crate) async fn execute(connection: &mut Connection, input: Input) -> Result<(), Disconnect> {
     match input {
-        Input::Command(frame) => parse_and_execute(connection, frame).await,
+        Input::Command(frame) => pipeline::execute(connection, frame).await,
         Input::Append(append) => execute_append(connection, append).await,
         Input::Rejected(rejection) => rejected(connection, rejection).await,
         // The framer produces these only on request of a handler, which consumes them itself.
@@ -143,8 +145,8 @@ async fn parse_and_execute(connection: &mut Connection, frame: Frame) -> Result<
     {
         return running.finish(connection, &tag, Err(failed(failure)), None).await;
     }
-    if spec.long {
-        // Batch the responses to pipelined commands, but flush them before a slow command.
+    if spec.long && connection.pipeline.reads.is_none() {
+        // Batch the responses to pipelined commands, but flush them before a slow command. A FETCH that shares reads does that itself.
         connection.client.transport.flush().await.map_err(Disconnect::Lost)?;
     }
     connection.session.tag = Some(tag.clone());

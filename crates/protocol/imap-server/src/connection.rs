@@ -26,6 +26,7 @@ use mailstore::name_style::NameStyle;
 
 use crate::account_handle::AccountHandle;
 use crate::capability::{Offer, advertised, is_backend_independent, is_scram, message_limit};
+use crate::commands::Pipeline;
 use crate::completion::{Completion, Failure};
 use crate::options::ProxyOptions;
 use crate::services::Services;
@@ -40,6 +41,7 @@ pub(crate) struct Connection {
     pub(crate) services: Arc<Services>,
     pub(crate) client: Client,
     pub(crate) session: Session,
+    pub(crate) pipeline: Pipeline,
     pub(crate) security: Protection,
     /// `imap` or `imaps`, in metrics.
     pub(crate) protocol: &'static str,

@@ -22,6 +22,7 @@ use crate::cache::account_hub::AccountHub;
 use crate::cache::recent::RecentClaims;
 use crate::cache::view_cache::ViewCache;
 use crate::cache::watch_hub::WatchHub;
+use crate::commands::Pipeline;
 use crate::connection::client::Client;
 use crate::connection::control::Control;
 use crate::connection::driver::Driver;
@@ -190,6 +191,7 @@ impl Proxy {
             ),
             services: Arc::clone(&self.services),
             session: Session::default(),
+            pipeline: Pipeline::default(),
             security: pre_auth.protection,
             protocol,
             peer: pre_auth.client,

@@ -9,10 +9,12 @@ mod prefetch;
 mod reader;
 mod section_reader;
 mod seen;
+mod shared;
 mod url;
 mod write;
 
 pub(super) use section_reader::SectionReader;
+pub(super) use shared::SharedReads;
 pub(super) use url::send_url;
 
 use std::sync::Arc;
@@ -69,7 +71,8 @@ pub(super) async fn fetch(connection: &mut Connection, fetch: Fetch) -> CommandR
     }
     let wanted = prefetch::wanted(connection, &fetch, &plan);
     let offset = wanted.offset;
-    let (view, found) = connection.sync_and_read(expunges, plan.needs_view(), wanted).await?;
+    let (view, found) =
+        shared::sync_and_read(connection, &fetch, expunges, plan.needs_view(), wanted).await?;
     let mut named = message_set::resolve(connection.login()?, &fetch.set, fetch.addressing.into())?;
     if let Some(range) = fetch.partial {
         // RFC 9394 §3.4: applied before the CHANGEDSINCE filter.

@@ -93,7 +93,7 @@ impl Client {
     }
 
     /// Returns the next input that can be framed without reading more.
-    fn next_buffered(&mut self) -> Option<Input> {
+    pub(crate) fn next_buffered(&mut self) -> Option<Input> {
         loop {
             let framer = &mut self.framer;
             let input = match self.transport.consume(|rest| framer.advance(rest))? {
