@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use mailstore::{GroupId, Slot};
-use topology::{SlotMap, Topology};
+use topology::{FeatureLevel, SlotMap, Topology};
 
 use crate::deferral::Deferral;
 
@@ -17,6 +17,8 @@ pub struct Layout {
     /// Slots with a newer owner learned from a redirect, and the epoch of that redirect.
     redirects: BTreeMap<Slot, u64>,
     replicas: BTreeMap<GroupId, Vec<String>>,
+    /// The feature level; the floor until the topology is known.
+    pub(crate) feature_level: FeatureLevel,
     /// Why no call is routed, while the feature level is below the floor.
     pub(crate) below_floor: Option<String>,
     /// Whether one of the nodes that the cluster was bootstrapped with has never joined it.
@@ -67,6 +69,7 @@ impl Layout {
             replicas: replicas.collect(),
             slots,
             redirects: BTreeMap::new(),
+            feature_level: FeatureLevel::FLOOR,
             below_floor: None,
             awaits_initial_node: false,
             incomplete: BTreeSet::new(),
@@ -84,6 +87,7 @@ impl Layout {
             slots: SlotMap::even(1),
             redirects: BTreeMap::new(),
             replicas: BTreeMap::new(),
+            feature_level: FeatureLevel::FLOOR,
             below_floor: None,
             awaits_initial_node: false,
             incomplete: BTreeSet::new(),
@@ -91,6 +95,12 @@ impl Layout {
             deferral: Arc::default(),
             reserves: BTreeSet::new(),
         }
+    }
+
+    /// Returns an [initial](Self::initial) layout for nodes that are known to be at the newest feature level.
+    #[must_use]
+    pub fn at_newest_level(self) -> Self {
+        Self { feature_level: FeatureLevel::NEWEST, ..self }
     }
 
     /// Gives a slot of an [initial](Self::initial) layout to another of its groups.
@@ -118,6 +128,7 @@ impl Layout {
             epoch: topology.epoch.0,
             replicas: replicas.collect(),
             slots: topology.slots.clone(),
+            feature_level: topology.feature_level,
             below_floor: topology.below_floor(),
             awaits_initial_node: topology.awaited_nodes().next().is_some(),
             incomplete: &topology.sites.reconciliation.incomplete | &topology.sites.reconciliation.lost,

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use mailstore::annotation::{Annotation, AnnotationQuery};
-use mailstore::command::Command;
+use mailstore::command::{Command, MessageCommand};
 use mailstore::event::Event;
 use mailstore::filter::{FilterProgram, FilterResult};
 use mailstore::ids::{MailboxId, ModSeq, RequestId};
@@ -25,6 +25,7 @@ use mailstore::small_read::{SmallRead, SmallResponse};
 use mailstore::transfer::{TransferNumber, TransferState};
 use mailstore::urlauth::{UrlAuth, UrlAuthMessage};
 use mailstore::{Reply, StoreError, UidSet};
+use topology::FeatureLevel;
 
 use crate::group_gate::Subscription;
 use crate::hedge::PermittedRead;
@@ -41,6 +42,12 @@ impl Mail for Router {
         command: Command,
         contents: Vec<Bytes>,
     ) -> Result<Reply, StoreError> {
+        // An older node cannot decode a batch. The caller submits the STOREs that were not applied one by one.
+        if matches!(command, Command::Message(MessageCommand::StoreBatch { .. }))
+            && self.known_feature_level() < FeatureLevel::STORE_BATCHES
+        {
+            return Ok(Reply::StoredBatch(Vec::new()));
+        }
         let command = &command;
         let contents = &contents;
         self.for_session(caller, |node| async move {

@@ -160,6 +160,11 @@ impl Router {
         *routes = Arc::new(Routes { layout, nodes, limiters });
     }
 
+    /// Returns the feature level that all nodes are known to support.
+    pub(crate) fn known_feature_level(&self) -> topology::FeatureLevel {
+        self.inner.routes.read().layout.feature_level
+    }
+
     fn routes(&self) -> Arc<Routes> {
         Arc::clone(&self.inner.routes.read())
     }

@@ -46,6 +46,7 @@ mod script;
 mod slot_copy;
 mod special_names;
 mod store;
+mod store_batch;
 mod submissions;
 mod support;
 #[cfg(test)]
@@ -268,6 +269,9 @@ fn run_with_policy(
         // An edit of Emails is a series of IMAP commands, each of which passes through this function again.
         return emails::run(work, command, policy);
     }
+    if let Command::Message(MessageCommand::StoreBatch { mailbox, stores }) = command {
+        return store_batch::run(work, *mailbox, stores, policy);
+    }
     // A guard detects changes by their MODSEQ, which an annotation of the account does not raise. Without a new one, two
     // concurrent guarded annotations would both pass.
     if policy.is_some_and(|policy| policy.guard != Guard::default())
@@ -354,6 +358,8 @@ fn run_on_messages(work: &mut Workspace<'_>, command: &MessageCommand) -> Result
             uids,
             &store::Change { operation: *operation, flags, unchanged_since: *unchanged_since },
         ),
+        // `run_with_policy` has handled a top-level batch, and batches do not nest.
+        MessageCommand::StoreBatch { .. } => Err(Rejection::NotPermitted.into()),
         MessageCommand::Replace { mailbox, uid, target, message } => {
             replace::replace(work, *mailbox, *uid, target, message)
         }

@@ -1041,7 +1041,7 @@ pub struct PackCountersRow {
 pub struct Reply {
     #[prost(
         oneof = "reply::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 200, 210, 220, 221"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 200, 210, 220, 221, 222"
     )]
     pub kind: ::core::option::Option<reply::Kind>,
 }
@@ -1076,6 +1076,8 @@ pub mod reply {
         Edited(super::Edited),
         #[prost(message, tag = "221")]
         Secured(crate::support::Inventory),
+        #[prost(message, tag = "222")]
+        StoredBatch(super::StoredBatch),
     }
 }
 /// The outcome of edits of Emails.
@@ -1183,6 +1185,11 @@ pub struct Stored {
     /// The mailbox's highest modification sequence before the command; 0 if that is not known.
     #[prost(uint64, tag = "6")]
     pub previous: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoredBatch {
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<Stored>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Copied {
@@ -3473,7 +3480,7 @@ pub struct Command {
     pub witness: ::core::option::Option<Witness>,
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 302, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287, 288, 289, 290, 291, 292, 293, 300, 301, 320, 330, 331"
+        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 340, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 302, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287, 288, 289, 290, 291, 292, 293, 300, 301, 320, 330, 331"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -3534,6 +3541,8 @@ pub mod command {
         Deliver(super::Deliver),
         #[prost(message, tag = "57")]
         Replace(super::Replace),
+        #[prost(message, tag = "340")]
+        StoreBatch(super::StoreBatch),
         #[prost(message, tag = "70")]
         Slots(super::SlotCommand),
         #[prost(message, tag = "71")]
@@ -3872,6 +3881,15 @@ pub struct Store {
     /// With FLAG_OPERATION_REPLACE_WITHIN: the rights that determine which flags are replaced.
     #[prost(uint32, tag = "26")]
     pub within: u32,
+}
+/// Pipelined STOREs, which are applied in order up to the first that is rejected.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoreBatch {
+    #[prost(uint32, tag = "1")]
+    pub mailbox: u32,
+    /// Their own field `mailbox` is unused.
+    #[prost(message, repeated, tag = "2")]
+    pub stores: ::prost::alloc::vec::Vec<Store>,
 }
 /// The new message replaces the one with that UID.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -5,6 +5,7 @@
 
 mod content;
 mod properties;
+mod store_batch;
 
 use std::fmt;
 
@@ -45,6 +46,7 @@ use crate::virtual_mailbox::RefreshResult;
 use crate::webhook::WebhookCommand;
 
 pub use properties::Properties;
+pub use store_batch::BatchedStore;
 
 /// One committed command, as stored in the Raft log.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -171,6 +173,7 @@ impl Command {
             MessageCommand::Append { messages, .. } => Some(messages.len() as u64),
             MessageCommand::Deliver(delivery) => Some(delivery.copies.len() as u64),
             MessageCommand::Replace { .. } => Some(2),
+            MessageCommand::StoreBatch { stores, .. } => Some(BatchedStore::messages(stores)),
             MessageCommand::Store { uids, .. }
             | MessageCommand::Copy { uids, .. }
             | MessageCommand::Move { uids, .. }
@@ -467,6 +470,14 @@ pub enum MessageCommand {
         flags: NamedFlags,
         /// Skips messages that changed after this modification sequence.
         unchanged_since: Option<ModSeq>,
+    },
+    /// Pipelined STOREs. Each is applied as if it had an entry of its own, up to the first that is rejected. Only the rejection of
+    /// the first is the batch's: the caller submits any other again to learn its outcome.
+    StoreBatch {
+        /// The mailbox.
+        mailbox: MailboxId,
+        /// The commands, which must [fit one entry](BatchedStore::fit_one_entry).
+        stores: Vec<BatchedStore>,
     },
     /// REPLACE (RFC 8508): adds a message and removes another, in one atomic step.
     Replace {

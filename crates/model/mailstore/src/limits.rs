@@ -74,6 +74,10 @@ pub const REQUEST_RETENTION: Duration = Duration::from_secs(130 * 60);
 /// Maximum number of replies retained per session and minute, and therefore of a session's in-flight requests on one
 /// account.
 pub const REQUESTS_MAX: u8 = 16;
+/// Maximum number of STOREs in a batch.
+pub const BATCH_STORES_MAX: usize = 64;
+/// Maximum number of UIDs that the STOREs of a batch name together. Their states are recorded for retries.
+pub const BATCH_MESSAGES_MAX: u64 = 256;
 /// Maximum size of an annotation value, in bytes (RFC 5464 §4.1 requires at least 1024).
 pub const ANNOTATION_BYTES_MAX: usize = 64 * 1024;
 /// Bytes charged per annotation in addition to its name and value.

@@ -22,6 +22,8 @@ pub enum Reply {
     Appended(Appended),
     /// Flags were changed.
     Stored(Stored),
+    /// The first STOREs of a batch were applied, each with this result. The others were not. A retry gets the same states.
+    StoredBatch(Vec<Stored>),
     /// Messages were copied or moved.
     Copied(Copied),
     /// Messages were removed.

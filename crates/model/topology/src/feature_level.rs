@@ -34,6 +34,8 @@ impl FeatureLevel {
     pub const IMPORT_OUTCOME: Self = Self(17);
     /// An account records its owner's ID in the identity source, the aliases that their entry lists, and their absence.
     pub const SOURCE_FINDINGS: Self = Self(17);
+    /// Pipelined STOREs share a log entry.
+    pub const STORE_BATCHES: Self = Self(17);
     /// An account records its last use, and the topology since when that is so.
     pub const LAST_USE: Self = Self(16);
     /// The level of version 0.5.0.

@@ -348,7 +348,9 @@ async fn finish(
         return Err(Disconnect::Interrupted);
     }
     // After the storage was unavailable, do not wait for it a second time to fetch updates.
-    if over.is_none() && completion.code != Some(Code::Plain(ResponseCode::Unavailable)) {
+    let is_unavailable = completion.code == Some(Code::Plain(ResponseCode::Unavailable));
+    // Updates follow the last STORE of a batch: the responses to the others would overwrite newer flags.
+    if over.is_none() && !is_unavailable && connection.pipeline.stores.is_none() {
         let sync = if completion.condition == Condition::Bad { None } else { sync };
         over = post_command::send_updates(connection, sync).await;
     }

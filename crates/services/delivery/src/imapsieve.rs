@@ -101,7 +101,9 @@ fn changed_mailbox(command: &Command) -> Option<MailboxRef> {
             MessageCommand::Replace { target, .. }
             | MessageCommand::Copy { target, .. }
             | MessageCommand::Move { target, .. } => target,
-            MessageCommand::Store { mailbox, .. } => return Some(MailboxRef::Id(*mailbox)),
+            MessageCommand::Store { mailbox, .. } | MessageCommand::StoreBatch { mailbox, .. } => {
+                return Some(MailboxRef::Id(*mailbox));
+            }
             MessageCommand::Deliver(_)
             | MessageCommand::Expunge { .. }
             | MessageCommand::Expire(_)

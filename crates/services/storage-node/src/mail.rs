@@ -302,7 +302,7 @@ impl Node {
             ..self.store.proposal_of(caller, request, command)?
         });
         let reply = proposed.await?;
-        if matches!(reply, Reply::Stored(_)) {
+        if matches!(reply, Reply::Stored(_) | Reply::StoredBatch(_)) {
             self.store.sessions().record_store(caller);
         }
         if let (Some(source), Reply::Copied(copied)) = (source, &reply) {

@@ -44,7 +44,10 @@ impl Trigger {
                 ImapSieveCause::Append
             }
             Command::Message(
-                MessageCommand::Copy { .. } | MessageCommand::Move { .. } | MessageCommand::Store { .. },
+                MessageCommand::Copy { .. }
+                | MessageCommand::Move { .. }
+                | MessageCommand::Store { .. }
+                | MessageCommand::StoreBatch { .. },
             ) => ImapSieveCause::Copy,
             Command::Transfer(TransferCommand::Receive { payload, .. }) if payload.filing.is_none() => {
                 context.user = Some(payload.sender?);

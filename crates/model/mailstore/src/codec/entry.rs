@@ -7,7 +7,8 @@ use super::outgoing::{decode_settlement, encode_requeue, encode_salvage};
 use super::{Boxed, ENTRY_FORMAT, Required, Wire, proto};
 use crate::account::QuotaUsage;
 use crate::command::{
-    AccountCommand, AddressCommand, Command, Entry, InlineBlob, MailboxCommand, MessageCommand, Subject,
+    AccountCommand, AddressCommand, BatchedStore, Command, Entry, InlineBlob, MailboxCommand, MessageCommand,
+    Subject,
 };
 use crate::error::DecodeError;
 use crate::flags::FlagOperation;
@@ -119,6 +120,7 @@ oneofs! {
 
         Message(MessageCommand::Append { mailbox, messages, create }) => Append(Append { mailbox, messages, create }),
         Message(MessageCommand::Deliver(delivery)) => Deliver(delivery),
+        Message(MessageCommand::StoreBatch { mailbox, stores }) => StoreBatch(StoreBatch { mailbox, stores }),
         Message(MessageCommand::Replace { mailbox, uid, target, message })
             => Replace(Replace { mailbox, uid, target, message as Required }),
         Message(MessageCommand::Copy {
@@ -214,19 +216,33 @@ fn encode_flag_operation(operation: FlagOperation) -> (proto::FlagOperation, u32
 }
 
 fn decode_store(store: proto::Store) -> Result<MessageCommand, DecodeError> {
-    Ok(MessageCommand::Store {
-        mailbox: Wire::from_wire(store.mailbox)?,
-        operation: match store.operation() {
-            proto::FlagOperation::Unspecified => return Err(DecodeError::Unknown("flag operation")),
-            proto::FlagOperation::Replace => FlagOperation::Replace,
-            proto::FlagOperation::Add => FlagOperation::Add,
-            proto::FlagOperation::Remove => FlagOperation::Remove,
-            proto::FlagOperation::ReplaceWithin => {
-                FlagOperation::ReplaceWithin(Wire::from_wire(store.within)?)
-            }
-        },
-        uids: required(store.uids, "uids")?,
-        flags: required(store.flags, "flags")?,
-        unchanged_since: Wire::from_wire(store.unchanged_since)?,
-    })
+    let mailbox = Wire::from_wire(store.mailbox)?;
+    Ok(<BatchedStore as Wire<proto::Store>>::from_wire(store)?.in_mailbox(mailbox))
+}
+
+impl Wire<proto::Store> for BatchedStore {
+    fn to_wire(&self) -> proto::Store {
+        let Self { uids, operation, flags, unchanged_since } = self;
+        let (number, rights) = encode_flag_operation(*operation);
+        encode!(Store {
+            uids as Required, flags as Required, unchanged_since; mailbox: 0, operation: number.into(), within: rights
+        })
+    }
+
+    fn from_wire(store: proto::Store) -> Result<Self, DecodeError> {
+        Ok(Self {
+            operation: match store.operation() {
+                proto::FlagOperation::Unspecified => return Err(DecodeError::Unknown("flag operation")),
+                proto::FlagOperation::Replace => FlagOperation::Replace,
+                proto::FlagOperation::Add => FlagOperation::Add,
+                proto::FlagOperation::Remove => FlagOperation::Remove,
+                proto::FlagOperation::ReplaceWithin => {
+                    FlagOperation::ReplaceWithin(Wire::from_wire(store.within)?)
+                }
+            },
+            uids: required(store.uids, "uids")?,
+            flags: required(store.flags, "flags")?,
+            unchanged_since: Wire::from_wire(store.unchanged_since)?,
+        })
+    }
 }

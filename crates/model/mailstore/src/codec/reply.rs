@@ -35,6 +35,7 @@ oneofs! {
         Created { mailbox } => Created(mailbox),
         Appended(appended) => Appended(appended),
         Stored(stored) => Stored(stored),
+        StoredBatch(results) => StoredBatch(StoredBatch { results }),
         Copied(copied) => Copied(copied),
         Expunged(expunged) => Expunged(expunged),
         RecentClaimed => RecentClaimed(RecentClaimed { first }),

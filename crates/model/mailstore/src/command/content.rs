@@ -88,6 +88,7 @@ impl Command {
             }
             Self::Message(
                 MessageCommand::Store { .. }
+                | MessageCommand::StoreBatch { .. }
                 | MessageCommand::Copy { .. }
                 | MessageCommand::Move { .. }
                 | MessageCommand::Expunge { .. }
@@ -174,6 +175,7 @@ impl MessageCommand {
             Self::Deliver(delivery) => (&[], Some(delivery)),
             Self::Replace { message, .. } => (std::slice::from_ref(message), None),
             Self::Store { .. }
+            | Self::StoreBatch { .. }
             | Self::Copy { .. }
             | Self::Move { .. }
             | Self::Expunge { .. }

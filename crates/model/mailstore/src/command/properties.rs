@@ -277,6 +277,7 @@ fn of_message(command: &MessageCommand) -> Properties {
         | MessageCommand::Deliver(_)
         | MessageCommand::Replace { .. }
         | MessageCommand::Copy { .. } => Properties { grows: true, ..PLAIN },
+        MessageCommand::StoreBatch { .. } => Properties { feature_level: 17, ..PLAIN },
         MessageCommand::Store { .. }
         | MessageCommand::Move { .. }
         | MessageCommand::Expunge { .. }

@@ -9,6 +9,7 @@ use imap_wire::frame::{Event, Frame, Framer};
 use imap_wire::parse;
 
 use super::fetch::SharedReads;
+use super::store::Outcomes;
 use super::{parse_and_execute, refusal};
 use crate::completion::Disconnect;
 use crate::connection::client::Input;
@@ -19,19 +20,20 @@ use crate::connection::{Connection, limits};
 #[derive(Default)]
 pub(crate) struct Pipeline {
     pub(super) reads: Option<Box<SharedReads>>,
+    pub(super) stores: Option<Box<Outcomes>>,
 }
 
 /// Executes a command, and those that it has shared its storage calls with.
 pub(super) async fn execute(connection: &mut Connection, mut frame: Frame) -> Result<(), Disconnect> {
     loop {
         parse_and_execute(connection, frame).await?;
-        // A session that is ending reads no more.
+        // A session that is ending reads no more, but learns of all that it has committed.
         let is_ending = connection.control.disconnect().is_some();
         let pipeline = &mut connection.pipeline;
         if is_ending || !pipeline.reads.as_mut().is_some_and(|reads| reads.advance()) {
             pipeline.reads = None;
         }
-        if pipeline.reads.is_none() {
+        if pipeline.reads.is_none() && pipeline.stores.is_none() {
             return Ok(());
         }
         let Some(Input::Command(next)) = connection.client.next_buffered() else {

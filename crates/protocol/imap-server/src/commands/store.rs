@@ -1,97 +1,87 @@
 //! STORE (RFC 3501 §6.4.6), with UNCHANGEDSINCE (RFC 7162 §3.1.3).
 
+mod commit;
+
 use std::sync::Arc;
 
 use imap_wire::command::{Addressing, Store};
 use imap_wire::response::ResponseCode;
-use mailstore::command::MessageCommand;
+use mailstore::Uid;
 use mailstore::flags::{FlagBits, FlagOperation, NamedFlags};
 use mailstore::mailbox::Mailbox;
 use mailstore::message::MessageState;
 use mailstore::reply::Stored;
-use mailstore::{Reply, Uid, UidSet};
 
-use super::limit::{self, Cut};
-use super::message_set;
-use crate::cache::snapshot::Snapshot;
+use super::limit::Cut;
 use crate::completion::{Code, CommandResult, Completion, Failure};
 use crate::connection::Connection;
 use crate::convert;
 use crate::session::report;
-use crate::session::selected::Expunges;
+use commit::Before;
+
+pub(super) use commit::Outcomes;
 
 pub(super) async fn store(connection: &mut Connection, store: Store) -> CommandResult {
-    connection.writable()?;
-    if store.unchanged_since.is_some() {
-        connection.enable_condstore(expunges_for(store.addressing)).await?;
-    }
-    // Report other sessions' changes first: afterwards they would be indistinguishable from this one.
-    let before = connection.sync_view(expunges_for(store.addressing)).await?;
-    let mut uids = message_set::resolve(connection.login()?, &store.set, store.addressing.into())?;
-    let cut = limit::cut(connection, &mut uids);
-    let flags = convert::named_flags(&store.flags);
-    let operation = convert::flag_operation(store.action);
-    let stored = submit(connection, &uids, operation, &flags, store.unchanged_since).await?;
-    connection.selected_mut()?.resume_point.record_commit(&stored);
-    let mailbox = current_keywords(connection, &before, &flags, &stored).await?;
-    let change = Change { operation, named: named_bits(&flags, &mailbox), before: &before };
-    report(connection, &store, &mailbox, &stored, &change).await?;
-    connection.selected_mut()?.record_own_change(&stored);
-    // Updating a view that is still referenced would copy it.
-    drop(before);
-    let account = connection.store()?.account();
-    let mailbox = connection.selected()?.mailbox;
-    connection.services.views.apply_stored(account, mailbox, &stored);
-    let completion = build_completion(connection, &store, &stored)?;
-    Ok(Cut::report(cut, connection, completion))
-}
-
-/// Expunges may be sent during UID STORE; otherwise sequence numbers must stay stable.
-fn expunges_for(addressing: Addressing) -> Expunges {
-    match addressing {
-        Addressing::Sequence => Expunges::Held,
-        Addressing::Uid => Expunges::Sent,
-    }
-}
-
-async fn submit(
-    connection: &mut Connection,
-    uids: &UidSet,
-    operation: FlagOperation,
-    flags: &NamedFlags,
-    unchanged_since: Option<imap_wire::types::ModSeq>,
-) -> Result<Stored, Failure> {
-    let command = MessageCommand::Store {
-        mailbox: connection.selected()?.mailbox,
-        uids: uids.clone(),
-        operation,
-        flags: flags.clone(),
-        unchanged_since: unchanged_since.map(convert::modseq),
+    let mut outcomes = match connection.pipeline.stores.take() {
+        Some(outcomes) => outcomes,
+        None => Box::new(commit::commit(connection, &store).await?),
     };
-    let store = connection.store()?;
-    match connection.commit_in_progress(store.change_messages(command)).await?? {
-        Reply::Stored(stored) => Ok(stored),
-        _ => Err(super::unexpected_reply()),
+    let (result, cut) = outcomes.queue.pop_front().expect("invariant: the current command has an outcome");
+    let completion = match &result {
+        Ok(stored) => respond(connection, &store, stored, &outcomes.before).await,
+        Err(error) => Err(error.clone().into()),
+    };
+    if !outcomes.queue.is_empty() {
+        if let Ok(stored) = &result {
+            outcomes.before.advance(stored);
+        }
+        connection.pipeline.stores = Some(outcomes);
+    } else if let Ok(stored) = &result {
+        // Updating a view that is still referenced would copy it.
+        drop(outcomes);
+        let account = connection.store()?.account();
+        let mailbox = connection.selected()?.mailbox;
+        connection.services.views.apply_stored(account, mailbox, stored);
     }
+    Ok(Cut::report(cut, connection, completion?))
+}
+
+/// Sends the untagged responses to a committed STORE.
+async fn respond(
+    connection: &mut Connection,
+    store: &Store,
+    stored: &Stored,
+    before: &Before,
+) -> CommandResult {
+    connection.selected_mut()?.resume_point.record_commit(stored);
+    let flags = convert::named_flags(&store.flags);
+    let mailbox = current_keywords(connection, before, &flags, stored).await?;
+    let operation = convert::flag_operation(store.action);
+    let change = Change { operation, named: named_bits(&flags, &mailbox), before };
+    report(connection, store, &mailbox, stored, &change).await?;
+    connection.selected_mut()?.record_own_change(stored);
+    build_completion(connection, store, stored)
 }
 
 /// Returns the mailbox with every keyword that the responses will use. New keywords are first announced in FLAGS.
 async fn current_keywords(
     connection: &mut Connection,
-    before: &Snapshot,
+    before: &Before,
     named: &NamedFlags,
     stored: &Stored,
 ) -> Result<Arc<Mailbox>, Failure> {
     // This command or any change since `before` may have added a keyword, or given it the place of an unused one.
-    let known = &before.mailbox().keywords;
-    let newest = before.modseq().0 + u64::from(!stored.changed.is_empty());
+    let known = &before.view.mailbox().keywords;
+    let is_next = stored.previous == before.modseq && !before.view.mailbox().is_virtual;
+    let newest =
+        if is_next { stored.modseq.0 } else { before.modseq.0 + u64::from(!stored.changed.is_empty()) };
     let names_new = named.keywords.iter().any(|keyword| !known.contains(keyword));
     let is_uncertain = |state: &MessageState| {
         state.flags.keyword_indexes().next().is_some()
             && (names_new || state.modseq.max(stored.modseq).0 > newest)
     };
     if !stored.states.iter().any(is_uncertain) {
-        return Ok(Arc::clone(before.mailbox()));
+        return Ok(Arc::clone(before.view.mailbox()));
     }
     let store = connection.store()?;
     let mailbox = connection.selected()?.mailbox;
@@ -113,7 +103,7 @@ async fn current_keywords(
 struct Change<'a> {
     operation: FlagOperation,
     named: FlagBits,
-    before: &'a Snapshot,
+    before: &'a Before,
 }
 
 /// Reports the new flags. With `.SILENT`, reports only what the client cannot infer: MODSEQs, and flags that another
@@ -169,15 +159,15 @@ async fn report(
 impl Change<'_> {
     /// Returns whether the client can infer these flags from the previous ones and its request.
     fn explains(&self, state: &MessageState) -> bool {
-        let Some(before) = self.before.view().get(state.uid) else {
+        let Some(before) = self.before.flags(state.uid) else {
             return false;
         };
         let expected = match self.operation {
             FlagOperation::Replace => self.named,
-            FlagOperation::Add => before.flags.with(self.named),
-            FlagOperation::Remove => before.flags.without(self.named),
+            FlagOperation::Add => before.with(self.named),
+            FlagOperation::Remove => before.without(self.named),
             FlagOperation::ReplaceWithin(rights) => {
-                before.flags.without(rights.changeable_flags()).with(self.named)
+                before.without(rights.changeable_flags()).with(self.named)
             }
         };
         expected == state.flags

@@ -66,6 +66,17 @@ const SCENARIOS: &[Scenario] = &[
         before: &["SELECT INBOX"],
         pipelined: &["APPEND INBOX {9+}\r\none\r\ntwo\r\n", "SEARCH BODY two", "LOGOUT"],
     },
+    // These share their storage calls.
+    Scenario {
+        before: &["SELECT INBOX (CONDSTORE)"],
+        pipelined: &[
+            "STORE 1:2 +FLAGS (\\Flagged)",
+            "STORE 2 -FLAGS.SILENT (\\Flagged)",
+            "STORE 1 (UNCHANGEDSINCE 1) FLAGS (\\Seen)",
+            "FETCH 1 (FLAGS BODY.PEEK[])",
+            "FETCH 2 (FLAGS MODSEQ)",
+        ],
+    },
 ];
 
 /// Runs a scenario and returns the client's responses, with the number of points at which the leader could have been

@@ -29,6 +29,8 @@ mod overload;
 #[cfg(test)]
 mod passthrough;
 #[cfg(test)]
+mod pipelining;
+#[cfg(test)]
 mod races;
 #[cfg(test)]
 mod replicas;

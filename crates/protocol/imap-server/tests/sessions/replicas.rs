@@ -111,8 +111,15 @@ impl Replicas {
 
     /// Returns a router over the nodes with these spool options.
     pub fn router_with(&self, spool: SpoolOptions) -> Router {
-        let names: Vec<String> = (0..NODES).map(name).collect();
-        let layout = Layout::initial(&names, 1, NODES).expect("a layout");
+        self.router_of(layout().at_newest_level(), spool)
+    }
+
+    /// Returns a router for which the upgrade from the previous release is not finalized.
+    pub fn router_at_floor(&self) -> Router {
+        self.router_of(layout(), SpoolOptions::default())
+    }
+
+    fn router_of(&self, layout: Layout, spool: SpoolOptions) -> Router {
         let node = |index| {
             let replicas = self.clone();
             Arc::new(Replica { replicas, index }) as Arc<dyn StorageNode>
@@ -202,6 +209,11 @@ impl Replicas {
         state.fault_points += 1;
         state.planned.filter(|(at, _)| *at == point).map(|(_, loss)| loss)
     }
+}
+
+fn layout() -> Layout {
+    let names: Vec<String> = (0..NODES).map(name).collect();
+    Layout::initial(&names, 1, NODES).expect("a layout")
 }
 
 fn name(index: usize) -> String {

@@ -52,6 +52,12 @@ impl Server {
         Self::before(local_options(), behind, self.replicas.router())
     }
 
+    /// Returns another proxy, for which the upgrade from the previous release is not finalized.
+    pub fn at_floor(&self) -> Self {
+        let behind = (self.store.clone(), self.replicas.clone());
+        Self::before(local_options(), behind, self.replicas.router_at_floor())
+    }
+
     fn before(options: ProxyOptions, behind: (MemoryStore, Replicas), router: Router) -> Self {
         let ((store, replicas), ports) = (behind, Arc::new(router));
         let environment = Arc::new(FixedEnvironment::default());

@@ -20,10 +20,10 @@ fn with_mail(sizes: &[(usize, usize)]) -> Server {
 
 fn command() -> impl Strategy<Value = String> {
     prop_oneof![
-        5 => (1..8).prop_map(|number| format!("RETR {number}")),
-        5 => (1..8).prop_map(|number| format!("TOP {number} 0")),
-        2 => (1..8).prop_map(|number| format!("TOP {number} 2")),
-        2 => (1..8).prop_map(|number| format!("DELE {number}")),
+        5 => (1_u32..8).prop_map(|number| format!("RETR {number}")),
+        5 => (1_u32..8).prop_map(|number| format!("TOP {number} 0")),
+        2 => (1_u32..8).prop_map(|number| format!("TOP {number} 2")),
+        2 => (1_u32..8).prop_map(|number| format!("DELE {number}")),
         1 => Just("RSET".to_owned()),
     ]
 }

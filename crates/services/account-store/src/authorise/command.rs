@@ -212,6 +212,7 @@ fn required_right(caller: &Caller, command: &Command) -> Right {
         | Command::Message(
             MessageCommand::Append { .. }
             | MessageCommand::Store { .. }
+            | MessageCommand::StoreBatch { .. }
             | MessageCommand::Replace { .. }
             | MessageCommand::Copy { .. }
             | MessageCommand::Move { .. }

@@ -1,6 +1,6 @@
 //! Authorises changes to messages by users other than the owner, and drops the flags that they may not change.
 
-use mailstore::command::MessageCommand;
+use mailstore::command::{BatchedStore, MessageCommand};
 use mailstore::flags::{FlagBits, FlagOperation, NamedFlags};
 use mailstore::ports::Caller;
 use mailstore::query::MailboxRef;
@@ -32,6 +32,10 @@ impl AccountStore {
                 let mailbox = MailboxRef::Id(*mailbox);
                 let rights = self.require_rights(caller, &mailbox, Rights::READ).await?;
                 *operation = restrict_store(*operation, flags, rights)?;
+            }
+            MessageCommand::StoreBatch { mailbox, stores } => {
+                let rights = self.require_rights(caller, &MailboxRef::Id(*mailbox), Rights::READ).await?;
+                restrict_batch(stores, rights)?;
             }
             MessageCommand::Replace { mailbox, target, message, .. } => {
                 self.require_rights(caller, &MailboxRef::Id(*mailbox), REMOVING).await?;
@@ -95,11 +99,48 @@ fn restrict_store(
     }
 }
 
+/// Restricts each STORE, and ends the batch before the first that is refused. Only the first one's refusal is the batch's.
+fn restrict_batch(stores: &mut Vec<BatchedStore>, rights: Rights) -> Result<(), Rejection> {
+    let mut permitted = stores.len();
+    for (index, store) in stores.iter_mut().enumerate() {
+        match restrict_store(store.operation, &mut store.flags, rights) {
+            Ok(operation) => store.operation = operation,
+            Err(refusal) if index == 0 => return Err(refusal),
+            Err(_) => {
+                permitted = index;
+                break;
+            }
+        }
+    }
+    stores.truncate(permitted);
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use mailstore::flags::{Keyword, SystemFlag};
 
     use super::*;
+
+    #[test]
+    fn batch_ends_before_the_first_refused_store() {
+        let adding = |system: &[SystemFlag]| BatchedStore {
+            uids: mailstore::UidSet::new(),
+            operation: FlagOperation::Add,
+            flags: NamedFlags {
+                system: system.iter().fold(FlagBits::EMPTY, |bits, flag| bits.with(FlagBits::system(*flag))),
+                keywords: Vec::new(),
+            },
+            unchanged_since: None,
+        };
+        let rights = Rights::READ.with(Rights::SEEN);
+        let (seen, deleted) = (adding(&[SystemFlag::Seen]), adding(&[SystemFlag::Deleted]));
+        let mut stores =
+            vec![adding(&[SystemFlag::Seen, SystemFlag::Deleted]), deleted.clone(), seen.clone()];
+        assert_eq!(restrict_batch(&mut stores, rights), Ok(()));
+        assert_eq!(stores, std::slice::from_ref(&seen));
+        assert_eq!(restrict_batch(&mut vec![deleted, seen], rights), Err(Rejection::NotPermitted));
+    }
 
     fn flags(system: &[SystemFlag], keyword: &str) -> NamedFlags {
         let system = system.iter().map(|flag| FlagBits::system(*flag));

@@ -1,6 +1,6 @@
 //! The semantics of the commands that change messages.
 
-use mailstore::command::{DeliveredCopy, MessageCommand};
+use mailstore::command::{BatchedStore, DeliveredCopy, MessageCommand};
 use mailstore::flags::{FlagOperation, NamedFlags, SystemFlag};
 use mailstore::mailbox::SpecialUse;
 use mailstore::message::NewMessage;
@@ -21,6 +21,7 @@ impl AccountModel {
             MessageCommand::Store { mailbox, uids, operation, flags, unchanged_since } => {
                 self.store((*mailbox, uids), *operation, flags, *unchanged_since)
             }
+            MessageCommand::StoreBatch { mailbox, stores } => self.store_batch(*mailbox, stores),
             MessageCommand::Replace { mailbox, uid, target, message } => {
                 self.replace((*mailbox, uid.get()), target, message)
             }
@@ -42,6 +43,21 @@ impl AccountModel {
             // Arrival times are not modelled either.
             MessageCommand::Expire(expire) => self.by_id(expire.mailbox).map(|_| Reply::Done),
         }
+    }
+
+    fn store_batch(&mut self, mailbox: MailboxId, stores: &[BatchedStore]) -> Outcome {
+        if !BatchedStore::fit_one_entry(stores) {
+            return Err(Rejection::TooManyMessages);
+        }
+        let mut results = Vec::new();
+        for store in stores {
+            match self.change_messages(&store.clone().in_mailbox(mailbox)) {
+                Ok(Reply::Stored(stored)) => results.push(stored),
+                outcome if results.is_empty() => return outcome,
+                _ => break,
+            }
+        }
+        Ok(Reply::StoredBatch(results))
     }
 
     fn deliver(&mut self, copies: &[DeliveredCopy]) -> Outcome {

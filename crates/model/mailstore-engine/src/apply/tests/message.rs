@@ -1,6 +1,78 @@
 //! Messages.
 
 use super::*;
+use mailstore::command::BatchedStore;
+
+fn batched(values: &[u32], operation: FlagOperation, flags: NamedFlags) -> BatchedStore {
+    BatchedStore { uids: uids(values), operation, flags, unchanged_since: None }
+}
+
+/// Returns all rows but the counters, which hold the index of the last entry.
+fn rows_without_counters(fixture: &Fixture) -> Vec<(Vec<u8>, bytes::Bytes)> {
+    let mut rows = Vec::new();
+    let scanned = ReadRows::scan(&fixture.rows, &[], &[u8::MAX; 2], &mut |key, value| {
+        if key != crate::layout::key::COUNTERS {
+            rows.push((key.to_vec(), value.clone()));
+        }
+        true
+    });
+    scanned.expect("intact rows");
+    rows
+}
+
+#[test]
+fn batch_has_the_results_and_rows_of_single_stores() {
+    let deleted = || flags(&[SystemFlag::Deleted], &[]);
+    let stores = vec![
+        batched(&[1, 2], FlagOperation::Add, flags(&[SystemFlag::Seen], &["new"])),
+        batched(&[2], FlagOperation::Add, deleted()),
+        batched(&[2], FlagOperation::Add, deleted()),
+        batched(&[1, 3, 9], FlagOperation::Replace, deleted()),
+        batched(&[2], FlagOperation::Remove, deleted()),
+        BatchedStore { unchanged_since: Some(ModSeq(1)), ..batched(&[3], FlagOperation::Remove, deleted()) },
+    ];
+    let [mut together, mut apart] = [(); 2].map(|()| {
+        let mut fixture = Fixture::new();
+        let history = Some(std::time::Duration::from_hours(24));
+        fixture.policy = Some(EntryPolicy { history, ..EntryPolicy::default() });
+        fixture.fill("INBOX", 3);
+        fixture
+    });
+    let mailbox = apart.id("INBOX");
+    let singly =
+        stores.iter().map(|store| match apart.run(Command::Message(store.clone().in_mailbox(mailbox))) {
+            Ok(Reply::Stored(stored)) => stored,
+            other => panic!("{other:?}"),
+        });
+    let expected = Reply::StoredBatch(singly.collect());
+    assert_eq!(together.run(Command::Message(MessageCommand::StoreBatch { mailbox, stores })), Ok(expected));
+    assert_eq!(rows_without_counters(&together), rows_without_counters(&apart));
+}
+
+#[test]
+fn batch_ends_at_a_rejection_and_its_retry_changes_nothing() {
+    let mut fixture = Fixture::new();
+    fixture.fill("INBOX", 2);
+    let mailbox = fixture.id("INBOX");
+    let seen = |uid: u32| batched(&[uid], FlagOperation::Add, flags(&[SystemFlag::Seen], &[]));
+    let words: Vec<String> =
+        (0..=mailstore::flags::KEYWORDS_MAX).map(|number| format!("k{number}")).collect();
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    let too_many = batched(&[1], FlagOperation::Add, flags(&[], &words));
+    let batch = |stores| Command::Message(MessageCommand::StoreBatch { mailbox, stores });
+    assert_eq!(fixture.run(batch(vec![too_many.clone(), seen(2)])), Err(Rejection::TooManyKeywords));
+    assert_eq!(fixture.run(batch(vec![seen(2); 65])), Err(Rejection::TooManyMessages));
+
+    let mut entry = fixture.entry(batch(vec![seen(1), too_many, seen(2)]));
+    entry.request = Some(RequestId { session: SessionId([1; 16]), sequence: 1, created: START });
+    let first = fixture.apply(&entry).reply;
+    assert!(matches!(&first, Ok(Reply::StoredBatch(results)) if results.len() == 1), "{first:?}");
+    let inbox = fixture.find("INBOX").expect("INBOX");
+    assert_eq!((inbox.unseen, inbox.keywords.len()), (1, 0));
+    fixture.store("INBOX", &[1], FlagOperation::Remove, flags(&[SystemFlag::Seen], &[]));
+    assert_eq!(fixture.apply(&entry).reply, first);
+    assert_eq!(fixture.find("INBOX").expect("INBOX").unseen, 2);
+}
 
 #[test]
 fn uids_are_never_reused() {

@@ -389,18 +389,23 @@ fn message_command() -> impl Strategy<Value = MessageCommand> {
         Just(FlagOperation::Remove),
         rights().prop_map(FlagOperation::ReplaceWithin),
     ];
-    let store = (mailbox_id(), uid_set(), operation, named_flags(), option::of(modseq()));
-    prop_oneof![
-        (name(), vec(new_message(), 0..3), any::<bool>())
-            .prop_map(|(mailbox, messages, create)| { MessageCommand::Append { mailbox, messages, create } }),
-        new_delivery().prop_map(MessageCommand::Deliver),
-        store.prop_map(|(mailbox, uids, operation, flags, unchanged_since)| MessageCommand::Store {
-            mailbox,
+    let store = (uid_set(), operation, named_flags(), option::of(modseq()))
+        .prop_map(|(uids, operation, flags, unchanged_since)| crate::command::BatchedStore {
             uids,
             operation,
             flags,
             unchanged_since,
-        }),
+        })
+        .boxed();
+    prop_oneof![
+        (name(), vec(new_message(), 0..3), any::<bool>())
+            .prop_map(|(mailbox, messages, create)| { MessageCommand::Append { mailbox, messages, create } }),
+        new_delivery().prop_map(MessageCommand::Deliver),
+        prop_oneof![
+            (mailbox_id(), store.clone()).prop_map(|(mailbox, store)| store.in_mailbox(mailbox)),
+            (mailbox_id(), vec(store, 0..3))
+                .prop_map(|(mailbox, stores)| MessageCommand::StoreBatch { mailbox, stores }),
+        ],
         (mailbox_id(), uid(), name(), new_message()).prop_map(|(mailbox, uid, target, message)| {
             MessageCommand::Replace { mailbox, uid, target, message }
         }),

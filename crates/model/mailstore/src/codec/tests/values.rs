@@ -424,14 +424,22 @@ pub fn reply() -> impl Strategy<Value = Reply> {
         Reply::Appended(Appended { mailbox, uid_validity, uids, modseq, quota_reached })
     });
     let stored = (modseq(), modseq(), uid_set(), uid_set(), uid_set(), states());
-    let stored = stored.prop_map(|(modseq, previous, changed, modified, missing, states)| {
-        Reply::Stored(Stored { modseq, previous, changed, modified, missing, states })
-    });
+    let stored = stored
+        .prop_map(|(modseq, previous, changed, modified, missing, states)| Stored {
+            modseq,
+            previous,
+            changed,
+            modified,
+            missing,
+            states,
+        })
+        .boxed();
     prop_oneof![
         Just(Reply::Done),
         mailbox_id().prop_map(|mailbox| Reply::Created { mailbox }),
         appended,
-        stored,
+        stored.clone().prop_map(Reply::Stored),
+        proptest::collection::vec(stored, 0..3).prop_map(Reply::StoredBatch),
         copied().prop_map(Reply::Copied),
         (uid_set(), modseq()).prop_map(|(uids, modseq)| Reply::Expunged(Expunged { uids, modseq })),
         option::of(uid()).prop_map(|first| Reply::RecentClaimed { first }),
