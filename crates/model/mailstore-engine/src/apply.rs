@@ -72,6 +72,7 @@ use mailstore::ids::AccountId;
 use mailstore::limits::QUOTA_WARNING_HYSTERESIS_PERCENT;
 use mailstore::policy::{EntryPolicy, Guard};
 use mailstore::reply::Reply;
+use mailstore::undelete::{Deletion, UndeleteCommand};
 use webhook::journal::Journal;
 use webhook::report::{self, Outline};
 use workspace::{Changes, Workspace};
@@ -265,6 +266,12 @@ fn run_with_policy(
     }
     work.pacing = pacing::Pacing::of(work, command, policy);
     work.keeps_scan_hints = policy.is_some_and(|policy| policy.keeps_scan_hints);
+    work.is_of_messages = matches!(
+        command,
+        Command::Message(_)
+            | Command::Emails(_)
+            | Command::Undelete(UndeleteCommand::Keep { deletion: Deletion::Messages { .. }, .. })
+    );
     if let Command::Emails(command) = command {
         // An edit of Emails is a series of IMAP commands, each of which passes through this function again.
         return emails::run(work, command, policy);

@@ -38,7 +38,7 @@ mod webhook;
 pub(crate) use account::aliases;
 pub use account::{
     account, account_info, address_changed_at, address_record, applied_index, body_keys, changed_at,
-    check_append, is_active, needs_renumbering, next_mailbox_id, quota, quota_warning,
+    changed_mailboxes, check_append, is_active, needs_renumbering, next_mailbox_id, quota, quota_warning,
 };
 pub use annotation::{annotations, annotations_of_others};
 pub use blobs::{holds_message, live_blobs, state_hash};

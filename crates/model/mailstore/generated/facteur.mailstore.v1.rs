@@ -4694,7 +4694,7 @@ impl FlagOperation {
     }
 }
 /// The account fields that nearly every entry changes.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CountersRow {
     #[prost(uint64, tag = "1")]
     pub index: u64,
@@ -4786,6 +4786,9 @@ pub struct CountersRow {
     /// An upper bound on the number of retained deleted mailboxes, if one is known.
     #[prost(uint32, optional, tag = "110")]
     pub deleted_mailboxes: ::core::option::Option<u32>,
+    /// The last changed mailboxes, with their IDs as numbers. Only messages have changed since its floor.
+    #[prost(message, optional, tag = "111")]
+    pub changed_mailboxes: ::core::option::Option<ChangedBlocks>,
 }
 /// The point from which the lower bound of a counter rises with time.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

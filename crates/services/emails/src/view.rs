@@ -51,6 +51,8 @@ pub(crate) struct View {
     uncounted: HashSet<ThreadId>,
     /// Whether the mailboxes may differ from the index.
     has_changed_mailboxes: bool,
+    /// Whether they may differ in more than their counts.
+    has_changed_tree: bool,
     /// The mailbox that the counts treat as Trash.
     trash: Option<MailboxId>,
     /// The keys of the last query that was sorted by content, for its further pages.

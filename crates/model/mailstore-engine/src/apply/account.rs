@@ -91,6 +91,7 @@ fn empty_counters(time: Timestamp) -> Counters {
         uid_validity_pace: None,
         mailbox_pace: None,
         deleted_mailboxes: None,
+        changed_mailboxes: None,
     }
 }
 

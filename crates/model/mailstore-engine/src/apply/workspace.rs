@@ -26,6 +26,8 @@ use mailstore::time::Timestamp;
 
 /// A mailbox with fewer messages is scanned about as quickly as its changed blocks are looked up.
 const HINTED_MESSAGES_MIN: u32 = 256;
+/// The same for the mailboxes of an account.
+const HINTED_MAILBOXES_MIN: u32 = 32;
 
 /// A cached row with a dirty flag.
 struct Cached<T> {
@@ -39,6 +41,8 @@ pub(super) struct Workspace<'a> {
     pub(super) counters: Counters,
     pub(super) profile: Profile,
     stored_profile: Option<Profile>,
+    /// The modification sequence before this entry.
+    stored_modseq: ModSeq,
     mailboxes: BTreeMap<MailboxId, Cached<MailboxRow>>,
     names: BTreeMap<MailboxName, NameRow>,
     hot: BTreeMap<(MailboxId, u32), Cached<HotBlock>>,
@@ -69,6 +73,8 @@ pub(super) struct Workspace<'a> {
     pub(super) keeps_former_holders: bool,
     /// Whether the rows that the entry writes keep the hints that spare later scans.
     pub(super) keeps_scan_hints: bool,
+    /// Whether the command changes nothing about mailboxes but their messages, unless it sets a name.
+    pub(super) is_of_messages: bool,
     /// Whether the entry's time may be wrong, so that nothing expires.
     pub(super) is_clock_doubted: bool,
     /// Whether the entry is of feature level 13, where a takeover keeps what its remedies need.
@@ -164,6 +170,7 @@ impl<'a> Workspace<'a> {
     ) -> Self {
         Self {
             rows,
+            stored_modseq: counters.modseq,
             counters,
             profile,
             stored_profile,
@@ -185,6 +192,7 @@ impl<'a> Workspace<'a> {
             records_release: false,
             keeps_former_holders: false,
             keeps_scan_hints: false,
+            is_of_messages: false,
             is_clock_doubted: false,
             has_remedies: false,
             keeps_expunged: false,
@@ -446,8 +454,23 @@ impl<'a> Workspace<'a> {
         events.into_iter().map(event).collect()
     }
 
+    /// Updates the list of the last changed mailboxes. Any other change that its readers would miss drops it.
+    fn update_changed_mailboxes(&mut self) {
+        let mut changed = self.mailboxes.iter().filter(|(_, slot)| slot.changed).peekable();
+        let counters = &mut self.counters;
+        if !self.keeps_scan_hints || counters.mailboxes < HINTED_MAILBOXES_MIN || !self.names.is_empty() {
+            counters.changed_mailboxes = None;
+        } else if self.is_of_messages {
+            let list = counters.changed_mailboxes.get_or_insert(ChangedBlocks::starting_at(counters.modseq));
+            changed.for_each(|(id, slot)| list.record(id.0, slot.value.mailbox.highest_modseq));
+        } else if counters.modseq != self.stored_modseq || changed.peek().is_some() {
+            counters.changed_mailboxes = None;
+        }
+    }
+
     /// Updates or drops the hints in the rows that the entry writes.
     fn update_scan_hints(&mut self) {
+        self.update_changed_mailboxes();
         if !self.keeps_scan_hints {
             self.counters.deleted_mailboxes = None;
         }

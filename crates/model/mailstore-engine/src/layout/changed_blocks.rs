@@ -1,4 +1,6 @@
 //! The blocks of a mailbox that have changed last, so that a session which is nearly current reads no others.
+//!
+//! An account lists its last changed mailboxes in the same way, with their IDs in place of the blocks' numbers.
 
 use mailstore::codec::{Wire, proto};
 use mailstore::ids::ModSeq;

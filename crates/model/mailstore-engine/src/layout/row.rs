@@ -58,14 +58,14 @@ messages! {
         expunged_oldest, requests_oldest, requests_floor, requests_newest, transfers, transfer_newest, annotation_bytes,
         sharing_notices, sharers, grants, tracking_records, tracking_next_expiry, outgoing, outgoing_released,
         quota_warned, has_imapsieve_script, imapsieve_events, outgoing_at_takeover, removed_at, modseq_pace,
-        uid_validity_pace, mailbox_pace, deleted_mailboxes,
+        uid_validity_pace, mailbox_pace, deleted_mailboxes, changed_mailboxes,
     }] => CountersRow {
         index, log_time, modseq, uid_validity, next_mailbox, mailboxes, subscriptions, special_uses, usage as Required,
         overdraft_bytes, overdraft_messages, expunged_records, expunged_oldest, requests_oldest, requests_floor,
         requests_newest, transfers, transfer_newest, annotation_bytes, sharing_notices, sharers, grants,
         tracking_records => memories, tracking_next_expiry => memory_next, outgoing, outgoing_released,
         quota_warned as Percent, has_imapsieve_script => has_occasion_script, imapsieve_events => occasions,
-        outgoing_at_takeover, removed_at, modseq_pace, uid_validity_pace, mailbox_pace, deleted_mailboxes,
+        outgoing_at_takeover, removed_at, modseq_pace, uid_validity_pace, mailbox_pace, deleted_mailboxes, changed_mailboxes,
     };
     Profile [Self {
         id, address, state, credentials, credentials_version, limits, created, suspended, backend, restoration,
@@ -137,6 +137,8 @@ pub(crate) struct Counters {
     pub(crate) mailbox_pace: Option<Pace>,
     /// An upper bound on the number of retained deleted mailboxes, if one is known.
     pub(crate) deleted_mailboxes: Option<u32>,
+    /// The last changed mailboxes, if there are many. Only messages have changed since the list's floor.
+    pub(crate) changed_mailboxes: Option<ChangedBlocks>,
 }
 
 impl Counters {

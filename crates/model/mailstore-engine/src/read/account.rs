@@ -12,7 +12,7 @@ use mailstore::address::{Address, AddressRecord};
 use mailstore::body_key::BodyKey;
 use mailstore::border::AccountMarks;
 use mailstore::error::{DecodeError, Rejection};
-use mailstore::ids::MailboxId;
+use mailstore::ids::{MailboxId, ModSeq};
 use mailstore::name::MailboxName;
 use mailstore::query::{AccountInfo, Quota};
 
@@ -32,6 +32,13 @@ pub(super) fn profile_and_counters(rows: &dyn ReadRows) -> Result<Option<(Profil
 /// Returns the account; `None` when there is none.
 pub fn account(rows: &dyn ReadRows) -> Result<Option<Account>, ReadError> {
     Ok(profile_and_counters(rows)?.map(|(profile, counters)| profile.account(&counters)))
+}
+
+/// Returns the mailboxes whose messages have changed after `since`; `None` if that is unknown, or if mailboxes may have changed in
+/// any other way.
+pub fn changed_mailboxes(rows: &dyn ReadRows, since: ModSeq) -> Result<Option<Vec<MailboxId>>, ReadError> {
+    let changed = counters(rows)?.and_then(|counters| counters.changed_mailboxes?.after(since));
+    Ok(changed.map(|ids| ids.into_iter().map(MailboxId).collect()))
 }
 
 /// Returns the ID of the account's next new mailbox.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::ReadError;
-use super::account::counters;
+use super::account::{changed_mailboxes, counters};
 use super::changes::{changes, mailbox_tree, scan};
 use super::messages::states;
 use super::{RefreshPlan, SourceChanges};
@@ -51,15 +51,23 @@ pub fn refresh_plan(
         return Ok(None);
     }
     let compared = if is_full_refresh { ModSeq::ZERO } else { since };
-    let tree = mailbox_tree(rows)?;
+    let changed = if is_first || is_full_refresh { None } else { changed_mailboxes(rows, since)? };
     let mut source_changes = Vec::new();
     let mut sources = BTreeSet::new();
-    for source in row.search.sources(&tree) {
-        let since = if row.sources.contains(&source.id) { compared } else { ModSeq::ZERO };
-        if source.highest_modseq > since {
-            source_changes.extend(source_changes_of(rows, id, source.id, since, held_after)?);
+    if let Some(changed) = changed {
+        sources.clone_from(&row.sources);
+        for source in changed.into_iter().filter(|source| sources.contains(source)) {
+            source_changes.extend(source_changes_of(rows, id, source, since, held_after)?);
         }
-        sources.insert(source.id);
+    } else {
+        let tree = mailbox_tree(rows)?;
+        for source in row.search.sources(&tree) {
+            let since = if row.sources.contains(&source.id) { compared } else { ModSeq::ZERO };
+            if source.highest_modseq > since {
+                source_changes.extend(source_changes_of(rows, id, source.id, since, held_after)?);
+            }
+            sources.insert(source.id);
+        }
     }
     Ok(Some(RefreshPlan {
         source_changes,

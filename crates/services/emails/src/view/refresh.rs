@@ -22,7 +22,8 @@ impl View {
         let account = tables::account(rows)?;
         let header = read::email_index(rows)?;
         let scope = self.shared.as_ref().map(|shared| Arc::clone(&shared.scope));
-        let is_void = self.modseq.take().is_none_or(|known| known > account.modseq) || !self.follows(&header);
+        let known = self.modseq.take();
+        let is_void = known.is_none_or(|known| known > account.modseq) || !self.follows(&header);
         if is_void {
             *self = Self::of(scope.clone());
             if scope.is_none() {
@@ -30,10 +31,30 @@ impl View {
                 self.load_index(rows)?;
             }
         }
-        self.refresh_mailboxes(rows, account.id, scope.as_deref())?;
+        // A reader's view may be the copy of one with another scope.
+        let changed = match known {
+            Some(known) if !is_void && scope.is_none() => read::changed_mailboxes(rows, known)?,
+            Some(_) | None => None,
+        };
+        match changed {
+            Some(changed) => self.refresh_messages(rows, changed)?,
+            None => self.refresh_mailboxes(rows, account.id, scope.as_deref())?,
+        }
         self.modseq = Some(account.modseq);
         self.has_changed_mailboxes = true;
         Ok(is_void)
+    }
+
+    /// Refreshes the only mailboxes that have changed, and only in their messages. The view has no virtual ones.
+    fn refresh_messages(&mut self, rows: &dyn ReadRows, changed: Vec<MailboxId>) -> Result<(), StoreError> {
+        for id in changed {
+            if self.mailboxes.contains_key(&id)
+                && let Some(stored) = read::mailbox(rows, &MailboxRef::Id(id))?
+            {
+                self.refresh_mailbox(rows, stored, true)?;
+            }
+        }
+        Ok(())
     }
 
     /// The owner's subscriptions and sort orders are private.
@@ -43,6 +64,7 @@ impl View {
         account: AccountId,
         scope: Option<&Scope>,
     ) -> Result<(), StoreError> {
+        self.has_changed_tree = true;
         let orders = sort_orders(rows, account)?;
         let tree = read::mailbox_tree(rows)?;
         let is_shown = |mailbox: &Mailbox| {

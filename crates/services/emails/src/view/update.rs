@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use mailstore::emails::index::{
     Change, ChangeKind, IndexHeader, IndexUpdate, IndexedEmail, IndexedMailbox, Stamp,
 };
-use mailstore::emails::{CountedMailbox, ObjectId, ObjectType, SEEN};
+use mailstore::emails::{CountedMailbox, Counts, ObjectId, ObjectType, SEEN};
 use mailstore::message::{EmailId, ThreadId};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -130,18 +130,8 @@ impl View {
         for thread in std::mem::take(&mut self.uncounted) {
             self.count(thread, 1);
         }
-        let counted = self.counted_mailboxes();
-        let names: HashMap<_, _> =
-            counted.iter().map(|mailbox| (mailbox.id, mailbox.name.as_str())).collect();
-        update.mailboxes = counted
-            .iter()
-            .map(|mailbox| {
-                // A mailbox keeps its own name if an ancestor is renamed.
-                let parent =
-                    mailbox.parent.and_then(|parent| names.get(&parent)).map_or(0, |name| name.len());
-                indexed(mailbox, mailbox.name.as_str().get(parent..).unwrap_or_default())
-            })
-            .collect::<Vec<_>>();
+        update.mailboxes =
+            if std::mem::take(&mut self.has_changed_tree) { self.digests() } else { self.recounted() };
         let before = std::mem::replace(&mut self.indexed_mailboxes, update.mailboxes.clone());
         let mut before: BTreeMap<_, _> = before.into_iter().map(|mailbox| (mailbox.id, mailbox)).collect();
         let mut changes = Vec::new();
@@ -159,6 +149,30 @@ impl View {
             .extend(changes.map(|(id, kind)| change(ObjectType::Mailbox, kind, ObjectId::of_mailbox(id))));
         self.has_changed_mailboxes = false;
     }
+
+    /// Returns the digests of all mailboxes, ascending by ID.
+    fn digests(&self) -> Vec<IndexedMailbox> {
+        let counted = self.counted_mailboxes();
+        let names: HashMap<_, _> =
+            counted.iter().map(|mailbox| (mailbox.id, mailbox.name.as_str())).collect();
+        counted
+            .iter()
+            .map(|mailbox| {
+                // A mailbox keeps its own name if an ancestor is renamed.
+                let parent =
+                    mailbox.parent.and_then(|parent| names.get(&parent)).map_or(0, |name| name.len());
+                indexed(mailbox, mailbox.name.as_str().get(parent..).unwrap_or_default())
+            })
+            .collect()
+    }
+
+    /// Like [`digests`](Self::digests), if only counts have changed since the last call.
+    fn recounted(&self) -> Vec<IndexedMailbox> {
+        debug_assert!(self.indexed_mailboxes.iter().map(|mailbox| &mailbox.id).eq(self.mailboxes.keys()));
+        let both = self.indexed_mailboxes.iter().zip(self.mailboxes.values());
+        both.map(|(before, now)| IndexedMailbox { counts_digest: counts_digest(now.counts), ..*before })
+            .collect()
+    }
 }
 
 fn change(of: ObjectType, kind: ChangeKind, id: ObjectId) -> Change {
@@ -166,19 +180,17 @@ fn change(of: ObjectType, kind: ChangeKind, id: ObjectId) -> Change {
 }
 
 fn indexed(mailbox: &CountedMailbox, own_name: &str) -> IndexedMailbox {
-    let bytes = |numbers: [u32; 4]| numbers.map(u32::to_le_bytes).concat();
     let parent = mailbox.parent.map_or(0, |parent| parent.0);
-    let counts = mailbox.counts;
-    let properties =
-        bytes([parent, mailbox.special_use.0.into(), mailbox.is_subscribed.into(), mailbox.sort_order]);
+    let properties: [u32; 4] =
+        [parent, mailbox.special_use.0.into(), mailbox.is_subscribed.into(), mailbox.sort_order];
     IndexedMailbox {
         id: mailbox.id,
-        digest: xxh3_64(&[&properties[..], own_name.as_bytes()].concat()),
-        counts_digest: xxh3_64(&bytes([
-            counts.emails,
-            counts.unread_emails,
-            counts.threads,
-            counts.unread_threads,
-        ])),
+        digest: xxh3_64(&[properties.map(u32::to_le_bytes).as_flattened(), own_name.as_bytes()].concat()),
+        counts_digest: counts_digest(mailbox.counts),
     }
+}
+
+fn counts_digest(counts: Counts) -> u64 {
+    let numbers = [counts.emails, counts.unread_emails, counts.threads, counts.unread_threads];
+    xxh3_64(numbers.map(u32::to_le_bytes).as_flattened())
 }

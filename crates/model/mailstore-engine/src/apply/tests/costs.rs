@@ -46,7 +46,7 @@ impl Rows for CountingRows<'_> {
 
 impl Fixture {
     /// An account without limits, with this many seen messages in INBOX.
-    fn with_seen(count: usize, keeps_scan_hints: bool) -> Self {
+    pub(super) fn with_seen(count: usize, keeps_scan_hints: bool) -> Self {
         let mut fixture = Self::new();
         fixture.policy = Some(EntryPolicy { keeps_scan_hints, ..EntryPolicy::default() });
         fixture.limit_mailboxes(None);
@@ -58,7 +58,7 @@ impl Fixture {
         fixture
     }
 
-    fn reads_of_query(&mut self, query: impl FnOnce(&dyn ReadRows)) -> usize {
+    pub(super) fn reads_of_query(&mut self, query: impl FnOnce(&dyn ReadRows)) -> usize {
         let rows = CountingRows { rows: &mut self.rows, reads: Cell::new(0) };
         query(&rows);
         rows.reads.get()
@@ -128,6 +128,28 @@ fn entry_without_hints_writes_the_rows_of_a_version_without_them() {
     hinted.fill("INBOX", 1);
     plain.fill("INBOX", 1);
     assert!(hinted.rows.iter().eq(plain.rows.iter()));
+}
+
+#[test]
+fn changed_mailboxes_are_known_until_the_tree_changes() {
+    let mut fixture = Fixture::with_seen(0, true);
+    for number in 0..40 {
+        fixture.create(&format!("F{number}")).expect("accepted");
+    }
+    let changed =
+        |fixture: &Fixture, since| read::changed_mailboxes(&fixture.rows, since).expect("intact rows");
+    let since = fixture.fill("INBOX", 2).modseq;
+    assert_eq!(changed(&fixture, since), Some(Vec::new()));
+    fixture.r#move("INBOX", &[1], "F7");
+    assert_eq!(changed(&fixture, since), Some(vec![fixture.id("INBOX"), fixture.id("F7")]));
+    fixture.rename("F8", "G8").expect("accepted");
+    assert_eq!(changed(&fixture, since), None);
+    let later = fixture.fill("F0", 1).modseq;
+    assert_eq!(changed(&fixture, since), None);
+    for number in 10..30 {
+        fixture.fill(&format!("F{number}"), 1);
+    }
+    assert_eq!(changed(&fixture, later), None, "the list has overflowed");
 }
 
 fn command_of(kind: u8, mailbox: MailboxId, uids: UidSet) -> MessageCommand {

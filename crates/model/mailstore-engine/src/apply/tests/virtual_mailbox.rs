@@ -370,3 +370,28 @@ fn new_parser_version_evaluates_a_text_search_again_once() {
     assert_eq!(fixture.mails("Found"), [(2, 2)]);
     assert!(!fixture.refresh("Found", parser(3)) && !fixture.refresh("Found", parser(2)));
 }
+
+#[test]
+fn refresh_reads_as_many_rows_among_many_mailboxes() {
+    let reads = |count: u32| {
+        let mut fixture = Fixture::with_seen(0, true);
+        for number in 0..count {
+            fixture.create(&format!("F{number}")).expect("a new name");
+        }
+        fixture.show("Everything", all());
+        fixture.append("F1", vec![mail(1)]).expect("accepted");
+        assert!(fixture.refresh("Everything", RefreshKind::Opening));
+        fixture.append("F2", vec![mail(2)]).expect("accepted");
+        let id = fixture.id("Everything");
+        let reads = fixture.reads_of_query(|rows| {
+            assert!(read::refresh_plan(rows, id, RefreshKind::Polling).expect("intact rows").is_some());
+        });
+        assert!(fixture.refresh("Everything", RefreshKind::Polling));
+        fixture.create("New").expect("a new name");
+        fixture.append("New", vec![mail(3)]).expect("accepted");
+        assert!(fixture.refresh("Everything", RefreshKind::Polling));
+        assert_eq!(fixture.mails("Everything"), [(1, 1), (2, 2), (3, 3)]);
+        reads
+    };
+    assert_eq!(reads(40), reads(400));
+}
