@@ -22,7 +22,22 @@ use moves::Pair;
 use pairs::{Accounts, acts};
 use scripting::Scripting;
 use showing::Showing;
-use steps::{Step, steps};
+use steps::{Step, steps, steps_with_batches};
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        cases: 24, rng_seed: proptest::test_runner::RngSeed::Fixed(7162), ..ProptestConfig::default()
+    })]
+
+    #[test]
+    fn batches_of_stores_agree_with_the_model(steps in steps_with_batches(40)) {
+        let mut checker = Checker::new();
+        for step in &steps {
+            checker.run(step);
+        }
+        checker.finish();
+    }
+}
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]

@@ -245,6 +245,9 @@ impl Checker {
                 flags,
                 unchanged_since: self.since(back).map(ModSeq),
             }),
+            Step::StoreBatch(id, stores) => {
+                message(MessageCommand::StoreBatch { mailbox: MailboxId(id), stores })
+            }
             Step::Replace(id, uid, target, new) => message(MessageCommand::Replace {
                 mailbox: MailboxId(id),
                 uid,
@@ -413,10 +416,10 @@ fn names_of(bits: FlagBits, table: &[Keyword]) -> (FlagBits, BTreeSet<String>) {
 }
 
 fn without_states(outcome: Outcome) -> Outcome {
+    let bare = |stored: Stored| Stored { states: Vec::new(), previous: ModSeq::ZERO, ..stored };
     match outcome {
-        Ok(Reply::Stored(stored)) => {
-            Ok(Reply::Stored(Stored { states: Vec::new(), previous: ModSeq::ZERO, ..stored }))
-        }
+        Ok(Reply::Stored(stored)) => Ok(Reply::Stored(bare(stored))),
+        Ok(Reply::StoredBatch(results)) => Ok(Reply::StoredBatch(results.into_iter().map(bare).collect())),
         other => other,
     }
 }

@@ -3,10 +3,11 @@
 use bytes::Bytes;
 use mailstore::account::QuotaLimits;
 use mailstore::annotation::{AnnotationChange, EntryName};
+use mailstore::command::BatchedStore;
 use mailstore::flags::{FlagBits, FlagOperation, Keyword, NamedFlags, SystemFlag};
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
-use mailstore::{Uid, UidSet};
+use mailstore::{ModSeq, Uid, UidSet};
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
@@ -26,6 +27,8 @@ pub enum Step {
     Deliver(u32, Vec<(MailboxName, NamedFlags, bool)>),
     /// The last field is the distance of UNCHANGEDSINCE from the current modification sequence.
     Store(u32, UidSet, FlagOperation, NamedFlags, Option<u64>),
+    /// Only [`steps_with_batches`] generates it.
+    StoreBatch(u32, Vec<BatchedStore>),
     Replace(u32, Uid, MailboxName, (u32, NamedFlags)),
     Copy(u32, UidSet, MailboxName),
     Move(u32, UidSet, MailboxName),
@@ -41,6 +44,19 @@ pub enum Step {
 
 pub fn steps(most: usize) -> impl Strategy<Value = Vec<Step>> {
     vec(step(), 1..most)
+}
+
+pub fn steps_with_batches(most: usize) -> impl Strategy<Value = Vec<Step>> {
+    let store = (vec(1_u32..12, 0..4), operation(), flags(), option::weighted(0.3, 0_u64..20)).prop_map(
+        |(uids, operation, flags, since)| BatchedStore {
+            uids: uids.into_iter().filter_map(Uid::new).collect(),
+            operation,
+            flags,
+            unchanged_since: since.map(ModSeq),
+        },
+    );
+    let batch = (mailbox(), vec(store, 1..6)).prop_map(|(id, stores)| Step::StoreBatch(id, stores));
+    vec(prop_oneof![3 => step(), 1 => batch], 1..most)
 }
 
 fn step() -> impl Strategy<Value = Step> {

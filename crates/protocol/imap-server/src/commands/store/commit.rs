@@ -111,7 +111,8 @@ fn batch_from(
     if mailbox.is_virtual || has_contexts || !can_join(first) {
         return None;
     }
-    let (mut stores, mut cuts) = (vec![first.clone()], vec![cut]);
+    let mut stores = vec![first.clone()];
+    let mut cuts = vec![cut];
     for body in pipeline::arrived(connection, addressing) {
         let CommandBody::Store(next) = body else { break };
         let Some((store, cut)) = resolve(connection, &next).ok().filter(|(store, _)| can_join(store)) else {
