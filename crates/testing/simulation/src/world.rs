@@ -121,6 +121,9 @@ impl World {
         let founders = &nodes[..options.founders.min(nodes.len())];
         let layout = Layout::initial(founders, options.groups, 3);
         let mut layout = layout.expect("invariant: machine names are unique");
+        if !options.has_topology {
+            layout = layout.at_newest_level();
+        }
         for slot in (0..SLOT_COUNT).filter(|_| options.has_slot_blocks) {
             layout.assign(Slot(slot), GroupId(1 + u32::from(slot) * options.groups / u32::from(SLOT_COUNT)));
         }

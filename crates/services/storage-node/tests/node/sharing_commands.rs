@@ -39,6 +39,39 @@ async fn every_command_requires_its_right() {
     }
 }
 
+/// Pipelined commands share their calls, and yet each has its own rights and result.
+#[tokio::test(start_paused = true)]
+async fn pipelined_commands_are_authorised_one_by_one() {
+    let mut two = TwoUsers::new(23).await;
+    two.ada.append("Work", &["", ""]).await;
+    two.grant("Work", "lrs").await;
+    two.bob.ok(&format!("SELECT {}", adas("Work"))).await;
+    let commands = [
+        ("STORE 1 +FLAGS.SILENT (\\Seen)", "OK"),
+        ("STORE 2 +FLAGS.SILENT (\\Seen \\Deleted)", "OK"),
+        ("STORE 2 +FLAGS.SILENT (\\Deleted)", "NO [NOPERM]"),
+        ("STORE 3 +FLAGS.SILENT (\\Seen)", "OK"),
+        ("STORE 1 -FLAGS.SILENT (\\Seen)", "OK"),
+        ("FETCH 3 BODY.PEEK[TEXT]", "OK"),
+        ("FETCH 1 BODY.PEEK[TEXT]", "OK"),
+    ];
+    let lines: Vec<_> = commands.iter().map(|(command, _)| format!("p {command}\r\n")).collect();
+    two.bob.send(&lines.concat()).await;
+    let mut texts = 0;
+    for (command, expected) in commands {
+        let answer = loop {
+            let line = two.bob.line().await;
+            texts += usize::from(line == "text");
+            if let Some(answer) = line.strip_prefix("p ") {
+                break answer.to_owned();
+            }
+        };
+        assert!(answer.starts_with(expected), "{command}: {answer}");
+    }
+    assert_eq!(texts, 2);
+    assert_eq!(two.bob.flags("1:3").await, ["\\Flagged", "\\Seen", "\\Seen"]);
+}
+
 /// A begun transfer goes on, so a client that is told to try again would copy twice.
 #[tokio::test(start_paused = true)]
 async fn outage_during_a_copy_to_another_account_is_an_unknown_outcome() {
