@@ -12,6 +12,10 @@ use mailstore_engine::read::{self, CountedFlag};
 use super::MailboxSearch;
 use crate::matcher::Matcher;
 
+/// A search of at least this many messages of a mailbox counts as a search of the account, as does one of half the mailbox.
+/// Smaller ones are mostly updates for new mail, which is not indexed yet.
+const ACCOUNT_SEARCH_MESSAGES_MIN: usize = 16;
+
 /// The messages that flags and UIDs do not rule out.
 pub(super) struct Candidates {
     pub(super) matcher: Matcher,
