@@ -165,7 +165,7 @@ fn restart(cluster: &mut Cluster, after: &str, ahead: Duration) {
     cluster.await_health();
 }
 
-/// Returns the p99, in milliseconds, of APPENDs to a mailbox that is not offloaded, while `act` runs.
+/// Returns the p99, in milliseconds, of APPEND to a mailbox that is not offloaded, while `act` runs.
 fn append_p99<R: Send>(cluster: &Cluster, act: impl FnOnce() -> R + Send) -> (f64, R) {
     let (mut client, mut times) = (Imap::login(cluster.access()), Vec::new());
     std::thread::scope(|scope| {
