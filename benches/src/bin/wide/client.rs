@@ -49,20 +49,29 @@ pub fn imap(client: &mut Imap, commands: &[String]) -> anyhow::Result<(String, u
     Ok((output, hits))
 }
 
-/// Runs a POP3 session, and returns how many messages were listed.
-pub fn pop3(address: SocketAddr, access: &Access, commands: Vec<String>) -> anyhow::Result<usize> {
+/// Runs a POP3 session that sends `depth` commands at once, and returns how many messages were listed. They must fit into the
+/// socket's buffers.
+pub fn pop3(
+    address: SocketAddr,
+    access: &Access,
+    commands: &[String],
+    depth: usize,
+) -> anyhow::Result<usize> {
     let mut stream = BufReader::new(Stream::connect(address, STEP_TIMEOUT)?);
     read_line(&mut stream)?;
     let login = [format!("USER {}", access.user), format!("PASS {}", access.password)];
+    let quit = ["QUIT".to_owned()];
     let mut listed = 0;
-    for command in login.into_iter().chain(commands).chain(["QUIT".to_owned()]) {
-        stream.get_mut().write_all(format!("{command}\r\n").as_bytes())?;
-        let status = read_line(&mut stream)?;
-        ensure!(status.starts_with(b"+OK"), "{command}: {}", status.escape_ascii());
-        let is_list = command == "UIDL" || command == "LIST";
-        if is_list || command.starts_with("TOP") || command.starts_with("RETR") {
-            while read_line(&mut stream)? != b".\r\n" {
-                listed += usize::from(is_list);
+    for group in login.chunks(1).chain(commands.chunks(depth)).chain(quit.chunks(1)) {
+        stream.get_mut().write_all((group.join("\r\n") + "\r\n").as_bytes())?;
+        for command in group {
+            let status = read_line(&mut stream)?;
+            ensure!(status.starts_with(b"+OK"), "{command}: {}", status.escape_ascii());
+            let is_list = command == "UIDL" || command == "LIST";
+            if is_list || command.starts_with("TOP") || command.starts_with("RETR") {
+                while read_line(&mut stream)? != b".\r\n" {
+                    listed += usize::from(is_list);
+                }
             }
         }
     }

@@ -167,10 +167,11 @@ impl Runner {
                 let script = format!("require [\"body\", \"fileinto\", \"regex\"];\r\n{rules}\r\n");
                 managesieve::activate(listeners.sieve, &self.site.access().user, &script)?;
             }
-            "pop3" => {
+            "pop3" | "pop3-pipeline" => {
+                let depth = if verb == "pop3" { 1 } else { 1000 };
                 let commands: Vec<String> =
                     self.repeat(operands)?.join(", ").split(", ").map(str::to_owned).collect();
-                self.hits += client::pop3(listeners.pop3, self.site.access(), commands)?;
+                self.hits += client::pop3(listeners.pop3, self.site.access(), &commands, depth)?;
             }
             "jmap" => return self.call(&expanded),
             "update" => return self.update(&expanded),
