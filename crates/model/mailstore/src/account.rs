@@ -139,7 +139,7 @@ pub struct QuotaUsage {
 }
 
 /// Login credentials as they are stored and sent. [`login_method`](Self::login_method) decodes them, and the default is
-/// [`LoginMethod::Unset`](crate::login_method::LoginMethod::Unset).
+/// [`LoginMethod::Unset`].
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Credentials(pub Bytes);
 
