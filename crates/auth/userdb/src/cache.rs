@@ -12,12 +12,7 @@ use sasl::{IdSearch, IdentityQuery, Secret};
 use tokio::time::Instant;
 
 use crate::entry::Entry;
-
-/// Maximum number of cached searches for an ID. Only users who have left or have a new address need one.
-const SEARCHES_MAX: NonZeroUsize = NonZeroUsize::new(1_024).expect("not zero");
-
-/// How many times longer than other results a lasting absence of an ID is cached, at most.
-const ABSENCE_TTL_FACTOR_MAX: u32 = 60;
+use crate::source::IdAnswer;
 
 /// The result of a lookup: the user's entry, if the source has one.
 pub(crate) type LookupResult = Option<Arc<Entry>>;
@@ -25,19 +20,13 @@ pub(crate) type LookupResult = Option<Arc<Entry>>;
 /// The result of a search for a stable ID.
 pub(crate) type IdResult = IdSearch<Arc<Entry>>;
 
-/// The last search for an ID.
-struct Search {
-    at: Instant,
-    result: IdResult,
-    /// Since when no search has found the user.
-    absent_since: Option<Instant>,
-}
+/// An ID, and the former address of its user.
+pub(crate) type SearchKey = (SourceId, Address);
 
 /// A source's latest results, keyed by the whole query, and the passwords that it accepted.
 pub(crate) struct LookupCache {
     entries: Mutex<LruCache<IdentityQuery, (Instant, LookupResult)>>,
-    /// Keyed by the ID and the user's former address.
-    searches: Mutex<LruCache<(SourceId, Address), Search>>,
+    searches: Mutex<LruCache<SearchKey, (Instant, IdAnswer)>>,
     /// Keyed hashes of accepted passwords, which reveal nothing without the key.
     accepted: Mutex<LruCache<[u8; 32], Instant>>,
     key: Secret<[u8; 32]>,
@@ -47,7 +36,7 @@ impl LookupCache {
     pub(crate) fn new(cache_entries_max: NonZeroUsize, key: Secret<[u8; 32]>) -> Self {
         Self {
             entries: Mutex::new(LruCache::new(cache_entries_max)),
-            searches: Mutex::new(LruCache::new(SEARCHES_MAX)),
+            searches: Mutex::new(LruCache::new(cache_entries_max)),
             accepted: Mutex::new(LruCache::new(cache_entries_max)),
             key,
         }
@@ -56,7 +45,7 @@ impl LookupCache {
     pub(crate) fn insert(&self, query: &IdentityQuery, result: LookupResult) {
         if let Some(id) = result.as_ref().and_then(|entry| entry.id.clone()) {
             // A user who has returned is no longer absent.
-            self.searches.lock().pop(&(id, query.name.clone()));
+            self.remove_search(&(id, query.name.clone()));
         }
         let mut entries = self.entries.lock();
         // A login that finds another user or other addresses shows that the result for deliveries is out of date.
@@ -85,25 +74,27 @@ impl LookupCache {
         (at.elapsed() < age_max).then(|| result.clone())
     }
 
-    pub(crate) fn insert_search(&self, search: (SourceId, Address), result: IdResult) {
-        let mut searches = self.searches.lock();
-        let at = Instant::now();
-        let absent_since = if matches!(result, IdSearch::Found(_)) {
-            None
-        } else {
-            Some(searches.peek(&search).and_then(|last| last.absent_since).unwrap_or(at))
-        };
-        searches.put(search, Search { at, result, absent_since });
+    pub(crate) fn insert_search(&self, search: SearchKey, answer: IdAnswer) {
+        self.searches.lock().put(search, (Instant::now(), answer));
     }
 
-    /// Returns the cached result of a search for an ID if it is younger than `age_max`. An absence is also cached for as long as it had
-    /// lasted, so that the searches for a leaver become rare. One who returns with the same address is found without them.
-    pub(crate) fn get_search(&self, search: &(SourceId, Address), age_max: Duration) -> Option<IdResult> {
+    pub(crate) fn remove_search(&self, search: &SearchKey) {
+        self.searches.lock().pop(search);
+    }
+
+    /// Returns the cached result of a search for an ID if it is younger than `age_max`.
+    pub(crate) fn get_search(&self, search: &SearchKey, age_max: Duration) -> Option<IdResult> {
         let mut searches = self.searches.lock();
-        let Search { at, result, absent_since } = searches.get(search)?;
-        let absence = absent_since.map_or(Duration::ZERO, |since| at.duration_since(since));
-        let ttl = absence.clamp(age_max, age_max.saturating_mul(ABSENCE_TTL_FACTOR_MAX));
-        (at.elapsed() < ttl).then(|| result.clone())
+        let (at, answer) = searches.get(search)?;
+        (at.elapsed() < age_max).then(|| answer.result.clone())
+    }
+
+    /// Returns the last answer to a search for an ID if it has found no user, and is no longer younger than `age_max`.
+    pub(crate) fn expired_absence(&self, search: &SearchKey, age_max: Duration) -> Option<IdAnswer> {
+        let searches = self.searches.lock();
+        let (at, answer) = searches.peek(search)?;
+        let is_absent = matches!(answer.result, IdSearch::Absent | IdSearch::Excluded);
+        (is_absent && at.elapsed() >= age_max).then(|| answer.clone())
     }
 
     /// Caches an accepted password, or evicts a rejected one.

@@ -131,8 +131,16 @@ impl IdentitySources {
         &self,
         client: &SourceClient,
         query: &IdentityQuery,
+        account: Option<&Account>,
     ) -> Result<Option<KnownUser>, AuthError> {
-        self.user(client, query, client.find(query).await)
+        let owner = account.and_then(|account| account.credentials.source_link()?.findings().id.clone());
+        let found = match owner {
+            Some(id) if query.is_for_mail() && !query.bypasses_cache => {
+                Box::pin(client.find_with_owner(query, &id)).await
+            }
+            Some(_) | None => client.find(query).await,
+        };
+        self.user(client, query, found)
     }
 
     fn user(
@@ -174,7 +182,7 @@ impl IdentitySource for IdentitySources {
                     let stored = StoredAccounts.look_up(query, account).await?;
                     stored.filter(|user| has_no_login || has_password(user))
                 }
-                ChainEntry::Other(client) => self.find(client, query).await?,
+                ChainEntry::Other(client) => self.find(client, query, account).await?,
             };
             if known.is_some() {
                 return Ok(known);
@@ -306,6 +314,36 @@ mod tests {
             assert!(chain.look_up(&mail, None).await.expect("an answer").is_some());
             assert_eq!(later.lookups(), 0);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn leaver_costs_one_request_for_each_ttl_and_their_return_shows_within_it() {
+        let script = Script::default();
+        let sources = sources(&[&script], true);
+        let id = SourceId { kind: "uuid".to_owned(), value: vec![1] };
+        let link = SourceLink::default().with_findings(|findings| findings.id = Some(id.clone()));
+        let leaver = account(link.into());
+        let mail = IdentityQuery::for_mail(leaver.address.clone());
+        let deliver = async || {
+            assert!(sources.look_up(&mail, Some(&leaver)).await?.is_none());
+            sources.find_by_id(&id, &mail.name).await
+        };
+        for period in 0..200 {
+            for _ in 0..3 {
+                assert!(matches!(deliver().await, Ok(IdSearch::Absent)));
+            }
+            assert_eq!(
+                script.lookups(),
+                period + 2,
+                "only the first search for the ID is a request of its own"
+            );
+            tokio::time::advance(options().mail_ttl).await;
+        }
+        script.then(Act::Fail);
+        assert!(deliver().await.is_err(), "an outdated absence is no answer");
+
+        script.then(Act::Know("new@example.org")).then(Act::Unknown).then(Act::Know("new@example.org"));
+        assert!(matches!(deliver().await, Ok(IdSearch::Found(_))));
     }
 
     /// The unavailable source might have the user, with a different password.

@@ -21,7 +21,7 @@ use crate::cache::{IdResult, LookupCache, LookupResult};
 use crate::entry::{Entry, StoredPassword};
 use crate::error::IdentityError;
 use crate::instruments::Instruments;
-use crate::source::Source;
+use crate::source::{Absence, IdAnswer, Source};
 
 /// Maximum number of unknown fields that are logged.
 const WARNED_FIELDS_MAX: usize = 100;
@@ -98,7 +98,7 @@ impl SourceClient {
         drop(AssertUnwindSafe(self.source.keep_alive()).catch_unwind().await);
     }
 
-    /// Looks a user up. While the source is failing, returns the cached result of the same query.
+    /// Looks a user up. While the source is failing, returns the [last result](Self::last_result) of the same query.
     ///
     /// # Errors
     /// Fails if the source fails and no result is cached.
@@ -114,10 +114,48 @@ impl SourceClient {
                 self.cache.insert(query, result.clone());
                 Ok(result)
             }
-            Err(error) => {
-                let last = self.cache.get(query, self.options.outage_ttl).ok_or(error)?;
-                Ok(last.map(|entry| Arc::new(Entry { is_stale: true, ..Entry::clone(&entry) })))
+            Err(error) => self.last_result(query).ok_or(error),
+        }
+    }
+
+    /// Like [`find`](Self::find), for mail to an account whose owner has this ID. If they are known to be absent, the same request renews
+    /// that answer, so a leaver costs no more requests than anybody else.
+    pub(crate) async fn find_with_owner(
+        &self,
+        query: &IdentityQuery,
+        id: &SourceId,
+    ) -> Result<LookupResult, IdentityError> {
+        let search = (id.clone(), query.name.clone());
+        let Some(last) = self.cache.expired_absence(&search, self.options.mail_ttl) else {
+            return self.find(query).await;
+        };
+        let Some(request) = self.source.recheck_absence(query, id, last.excluded.as_deref()) else {
+            return self.find(query).await;
+        };
+        let outcome =
+            |absence: &Absence| if matches!(absence, Absence::Lasts(None)) { "unknown" } else { "known" };
+        let absence = self.request(request, outcome).await;
+        match absence {
+            Ok(Absence::Lasts(result)) => {
+                self.cache.insert(query, result.clone());
+                self.cache.insert_search(search, last.clone());
+                Ok(result)
             }
+            Ok(Absence::Doubtful) => {
+                self.cache.remove_search(&search);
+                self.find(query).await
+            }
+            Err(error) => self.last_result(query).ok_or(error),
+        }
+    }
+
+    /// Returns the result that stands in for a failing source. An outdated "no such user" is no reason to refuse mail, or to give it
+    /// to a catch-all.
+    fn last_result(&self, query: &IdentityQuery) -> Option<LookupResult> {
+        match self.cache.get(query, self.options.outage_ttl)? {
+            Some(entry) => Some(Some(Arc::new(Entry { is_stale: true, ..Entry::clone(&entry) }))),
+            None if query.is_for_mail() => None,
+            None => Some(None),
         }
     }
 
@@ -135,10 +173,10 @@ impl SourceClient {
             return Ok(result);
         }
         let outcome =
-            |result: &IdResult| if matches!(result, IdSearch::Found(_)) { "known" } else { "unknown" };
-        let result = self.request(request, outcome).await?;
-        self.cache.insert_search(search, result.clone());
-        Ok(result)
+            |answer: &IdAnswer| if matches!(answer.result, IdSearch::Found(_)) { "known" } else { "unknown" };
+        let answer = self.request(request, outcome).await?;
+        self.cache.insert_search(search, answer.clone());
+        Ok(answer.result)
     }
 
     /// Looks a user up in the source itself.
@@ -259,7 +297,7 @@ impl SourceClient {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Act, Script, entry, imap, options};
+    use crate::testing::{Act, Script, imap, options};
 
     fn line(script: &Script) -> SourceClient {
         let key = Secret::new([7; 32]);
@@ -318,23 +356,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn searches_for_a_leaver_become_hourly_until_they_return() {
+    async fn outdated_absence_refuses_no_mail_during_outage() {
         let script = Script::default();
+        script.then(Act::Unknown).then(Act::Fail);
         let (line, mail) = (line(&script), IdentityQuery::for_mail(imap("a@example.org").name));
-        let id = SourceId { kind: "uuid".to_owned(), value: vec![1] };
-        let mut searched = Vec::new();
-        for minute in 0..200 {
-            assert!(matches!(line.find_by_id(&id, &mail.name).await, Ok(IdSearch::Absent)));
-            if script.lookups() > searched.len() {
-                searched.push(minute);
-            }
-            tokio::time::advance(options().mail_ttl).await;
-        }
-        assert_eq!(searched, [0, 1, 2, 4, 8, 16, 32, 64, 124, 184]);
-
-        line.cache.insert(&mail, Some(Arc::new(Entry { id: Some(id.clone()), ..entry("a@example.org") })));
-        script.then(Act::Know("b@example.org"));
-        assert!(matches!(line.find_by_id(&id, &mail.name).await, Ok(IdSearch::Found(_))));
+        assert!(found(&line, &mail).await.expect("an answer").is_none());
+        tokio::time::advance(options().mail_ttl).await;
+        assert!(found(&line, &mail).await.is_err());
     }
 
     /// Only a few requests wait, and only up to the timeout.

@@ -24,7 +24,7 @@ use crate::entry::Entry;
 use crate::error::IdentityError;
 use crate::pattern::Pattern;
 use crate::pool::{Pool, Route, await_resolver};
-use crate::source::Source;
+use crate::source::{Absence, IdAnswer, Source};
 
 /// Result codes of RFC 4511 appendix A.
 const SUCCESS: u32 = 0;
@@ -148,28 +148,82 @@ impl LdapSource {
         Ok((connection, (entries.into_iter().map(SearchEntry::construct).collect(), result.rc == SUCCESS)))
     }
 
-    /// Searches for an ID, and confirms the entry with the ordinary filter, which may exclude users who have left.
-    async fn search_id(
+    /// Returns the entries that a filter finds for a query, and whether those are all.
+    async fn search_for(
         &self,
-        id: &SourceId,
-        former: &Address,
-    ) -> Result<IdSearch<Arc<Entry>>, IdentityError> {
-        // RFC 4515 §3 allows any octet to be escaped, and Active Directory's IDs are binary.
-        let octets: Vec<_> = id.value.iter().map(|octet| format!("\\{octet:02x}")).collect();
-        let filter = format!("({}={})", id.kind, octets.concat());
+        query: &IdentityQuery,
+        filter: &str,
+    ) -> Result<(Vec<SearchEntry>, bool), IdentityError> {
+        let entries_max = Entry::read_max(query);
+        self.searching.run(|route| Box::pin(self.search(route, filter, entries_max))).await
+    }
+
+    /// Returns the result of a query whose filter has found these entries.
+    fn result_of(
+        &self,
+        query: &IdentityQuery,
+        found: &[SearchEntry],
+        is_complete: bool,
+    ) -> Result<Option<Entry>, IdentityError> {
+        let entries: Vec<_> =
+            found.iter().filter_map(|found| attributes::entry(found, &self.options)).collect();
+        let has_more = !is_complete || (found.len() > 1 && entries.len() < found.len());
+        Entry::of_all(entries, has_more, query)
+    }
+
+    /// Searches for an ID, and confirms the entry with the ordinary filter, which may exclude users who have left.
+    async fn search_id(&self, id: &SourceId, former: &Address) -> Result<IdAnswer, IdentityError> {
+        let filter = id_filter(id);
         let (found, _) = self.searching.run(|route| Box::pin(self.search(route, &filter, 2))).await?;
         let entry = match found.as_slice() {
-            [] => return Ok(IdSearch::Absent),
+            [] => return Ok(IdSearch::Absent.into()),
             [only] => attributes::entry(only, &self.options),
             _ => return Err(IdentityError::Ambiguous),
         };
-        let Some(address) = entry.and_then(|entry| entry.address_under(former)) else {
-            return Ok(IdSearch::Excluded);
+        if let Some(address) = entry.as_ref().and_then(|entry| entry.address_under(former))
+            && let Some(user) = self.find(&IdentityQuery::for_mail(address)).await?
+            && user.id.as_ref() == Some(id)
+        {
+            return Ok(IdSearch::Found(Arc::new(user)).into());
+        }
+        Ok(IdAnswer { result: IdSearch::Excluded, excluded: entry.map(Arc::new) })
+    }
+
+    /// Returns the filter that finds whom the query finds, and also the entry with an ID, unless the ordinary filter still excludes
+    /// that under the same address.
+    fn absence_filter(&self, query: &IdentityQuery, id: &SourceId, excluded: Option<&Entry>) -> String {
+        // The setting may be a single comparison without parentheses.
+        let ordinary = |query: &IdentityQuery| match self.options.filter.filter(query) {
+            filter if filter.starts_with('(') => filter,
+            comparison => format!("({comparison})"),
         };
-        Ok(match self.find(&IdentityQuery::for_mail(address)).await? {
-            Some(entry) if entry.id.as_ref() == Some(id) => IdSearch::Found(Arc::new(entry)),
-            Some(_) | None => IdSearch::Excluded,
-        })
+        let mut returned = id_filter(id);
+        if let Some(entry) = excluded {
+            let attribute = &self.options.address;
+            let value = ldap3::ldap_escape(entry.address.as_str());
+            let address = entry.address_under(&query.name);
+            let included =
+                address.map(|address| ordinary(&IdentityQuery::for_mail(address))).unwrap_or_default();
+            returned = format!("(&{returned}(|{included}(!({attribute}={value}))))");
+        }
+        format!("(|{}{returned})", ordinary(query))
+    }
+
+    async fn search_absent(
+        &self,
+        query: &IdentityQuery,
+        id: &SourceId,
+        excluded: Option<&Entry>,
+    ) -> Result<Absence, IdentityError> {
+        let filter = self.absence_filter(query, id, excluded);
+        let (found, is_complete) = self.search_for(query, &filter).await?;
+        // A result does not say which part of the filter has found an entry, but only the query's can have found another ID.
+        let (others, own): (Vec<_>, Vec<_>) =
+            found.into_iter().partition(|found| attributes::has_other_id(found, id));
+        if !is_complete || own.iter().any(|found| attributes::entry(found, &self.options).is_some()) {
+            return Ok(Absence::Doubtful);
+        }
+        Ok(Absence::Lasts(self.result_of(query, &others, is_complete)?.map(Arc::new)))
     }
 
     /// Returns the connection of a route once its server has responded on it.
@@ -188,25 +242,30 @@ impl Source for LdapSource {
 
     async fn find(&self, query: &IdentityQuery) -> Result<Option<Entry>, IdentityError> {
         let filter = self.options.filter.filter(query);
-        let entries_max = Entry::read_max(query);
-        let (found, is_complete) =
-            self.searching.run(|route| Box::pin(self.search(route, &filter, entries_max))).await?;
-        let entries: Vec<_> =
-            found.iter().filter_map(|found| attributes::entry(found, &self.options)).collect();
-        let has_more = !is_complete || (found.len() > 1 && entries.len() < found.len());
-        Entry::of_all(entries, has_more, query)
+        let (found, is_complete) = self.search_for(query, &filter).await?;
+        self.result_of(query, &found, is_complete)
     }
 
     fn find_by_id<'a>(
         &'a self,
         id: &'a SourceId,
         former: &'a Address,
-    ) -> Option<BoxFuture<'a, Result<IdSearch<Arc<Entry>>, IdentityError>>> {
+    ) -> Option<BoxFuture<'a, Result<IdAnswer, IdentityError>>> {
         // This also keeps a stored name that is no attribute out of the filter.
         if !self.options.ids.contains(&id.kind) {
             return None;
         }
         Some(Box::pin(self.search_id(id, former)))
+    }
+
+    fn recheck_absence<'a>(
+        &'a self,
+        query: &'a IdentityQuery,
+        id: &'a SourceId,
+        excluded: Option<&'a Entry>,
+    ) -> Option<BoxFuture<'a, Result<Absence, IdentityError>>> {
+        debug_assert!(self.options.ids.contains(&id.kind), "this source has searched for the ID before");
+        Some(Box::pin(self.search_absent(query, id, excluded)))
     }
 
     async fn check(&self, dn: &str, password: &Secret<String>) -> Result<bool, IdentityError> {
@@ -222,6 +281,12 @@ impl Source for LdapSource {
             )
             .await
     }
+}
+
+/// RFC 4515 §3 allows any octet to be escaped, and Active Directory's IDs are binary.
+fn id_filter(id: &SourceId) -> String {
+    let octets: Vec<_> = id.value.iter().map(|octet| format!("\\{octet:02x}")).collect();
+    format!("({}={})", id.kind, octets.concat())
 }
 
 async fn bind(

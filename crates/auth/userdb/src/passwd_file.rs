@@ -17,7 +17,7 @@ use tokio::sync::Mutex;
 
 use crate::entry::{Entry, StoredPassword};
 use crate::error::IdentityError;
-use crate::source::Source;
+use crate::source::{IdAnswer, Source};
 
 /// The kind of the file's stable IDs.
 const ID_KIND: &str = "passwd-file";
@@ -175,11 +175,11 @@ impl Source for PasswdFile {
         &'a self,
         id: &'a SourceId,
         former: &'a Address,
-    ) -> Option<BoxFuture<'a, Result<IdSearch<Arc<Entry>>, IdentityError>>> {
+    ) -> Option<BoxFuture<'a, Result<IdAnswer, IdentityError>>> {
         if id.kind != ID_KIND {
             return None;
         }
-        Some(Box::pin(async move { Ok(self.content().await?.find_by_id(id, former)) }))
+        Some(Box::pin(async move { Ok(self.content().await?.find_by_id(id, former).into()) }))
     }
 
     fn digest(&self) -> Option<[u8; 32]> {

@@ -8,8 +8,31 @@ use mailstore::address::Address;
 use mailstore::source_key::SourceId;
 use sasl::{IdSearch, IdentityQuery, Secret};
 
+use crate::cache::LookupResult;
 use crate::entry::Entry;
 use crate::error::IdentityError;
+
+/// What a search for a stable ID has found.
+#[derive(Clone)]
+pub(crate) struct IdAnswer {
+    pub(crate) result: IdSearch<Arc<Entry>>,
+    /// The entry that has the ID and an address, if the result is [`IdSearch::Excluded`].
+    pub(crate) excluded: Option<Arc<Entry>>,
+}
+
+impl From<IdSearch<Arc<Entry>>> for IdAnswer {
+    fn from(result: IdSearch<Arc<Entry>>) -> Self {
+        Self { result, excluded: None }
+    }
+}
+
+/// The result of [`Source::recheck_absence`].
+pub(crate) enum Absence {
+    /// The user is still absent, and this is the result of the query.
+    Lasts(LookupResult),
+    /// The user may have returned, which only separate requests can show.
+    Doubtful,
+}
 
 /// An identity source. It has no cache or timeout; the caller provides both.
 #[async_trait]
@@ -31,8 +54,20 @@ pub(crate) trait Source: Send + Sync + 'static {
         &'a self,
         id: &'a SourceId,
         former: &'a Address,
-    ) -> Option<BoxFuture<'a, Result<IdSearch<Arc<Entry>>, IdentityError>>> {
+    ) -> Option<BoxFuture<'a, Result<IdAnswer, IdentityError>>> {
         let _ = (id, former);
+        None
+    }
+
+    /// Returns one request that answers a query for mail, and also shows whether the last search for an ID would still find no user.
+    /// `excluded` is the [entry](IdAnswer::excluded) that this search has seen.
+    fn recheck_absence<'a>(
+        &'a self,
+        query: &'a IdentityQuery,
+        id: &'a SourceId,
+        excluded: Option<&'a Entry>,
+    ) -> Option<BoxFuture<'a, Result<Absence, IdentityError>>> {
+        let _ = (query, id, excluded);
         None
     }
 

@@ -14,7 +14,7 @@ use sasl::{IdSearch, IdentityQuery, Secret};
 use crate::client::SourceLimits;
 use crate::entry::{Entry, StoredPassword};
 use crate::error::IdentityError;
-use crate::source::Source;
+use crate::source::{Absence, IdAnswer, Source};
 
 /// `Hello world!`, from the specification of sha-crypt.
 pub(crate) const HASH: &str = "$5$rounds=10000$saltstringsaltst$3xv.VbSHBb41AL9AvLeujZkZRBAwqFMz2.opqey6IcA";
@@ -97,10 +97,22 @@ impl Source for Script {
         &'a self,
         _: &'a SourceId,
         _: &'a Address,
-    ) -> Option<BoxFuture<'a, Result<IdSearch<Arc<Entry>>, IdentityError>>> {
+    ) -> Option<BoxFuture<'a, Result<IdAnswer, IdentityError>>> {
         Some(Box::pin(async move {
             *self.lookups.lock() += 1;
-            Ok(self.act().await?.map_or(IdSearch::Absent, |entry| IdSearch::Found(Arc::new(entry))))
+            Ok(self.act().await?.map_or(IdSearch::Absent, |entry| IdSearch::Found(Arc::new(entry))).into())
+        }))
+    }
+
+    fn recheck_absence<'a>(
+        &'a self,
+        _: &'a IdentityQuery,
+        _: &'a SourceId,
+        _: Option<&'a Entry>,
+    ) -> Option<BoxFuture<'a, Result<Absence, IdentityError>>> {
+        Some(Box::pin(async move {
+            *self.lookups.lock() += 1;
+            Ok(if self.act().await?.is_some() { Absence::Doubtful } else { Absence::Lasts(None) })
         }))
     }
 

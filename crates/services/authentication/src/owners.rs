@@ -61,6 +61,10 @@ impl Provisioner {
                     successor = None;
                     Owner::Present(user)
                 }
+                // The source is failing, and the owner may have returned since its last answer.
+                Owner::Gone | Owner::Missing if successor.as_ref().is_some_and(|user| user.is_stale) => {
+                    Owner::Unknown
+                }
                 // An entry with the same address and a new ID may be the same person's.
                 Owner::Gone if !is_recreated => Owner::Gone,
                 Owner::Gone | Owner::Missing => {

@@ -206,7 +206,7 @@ fn shared_alias_reaches_all_its_users_and_follows_the_directory() {
 fn entry_is_found_by_its_id_and_confirmed_by_the_filter() {
     const RENAMED: &str = "john.roe@example.org";
     let directory = Directory::start();
-    let server =
+    let mut server =
         Server::start_with(directory.options().set("ldap", "filter", "\"(&(mail=%u)(!(title=left)))\""));
     server.admin_ok(&["team", "add", "info@example.org", JOHN]);
     server.admin_ok(&["alias", "add", JOHN, "jd@example.org"]);
@@ -217,6 +217,15 @@ fn entry_is_found_by_its_id_and_confirmed_by_the_filter() {
     wait::until("the team's copy", || (messages_of(&server, RENAMED, "pencil") == 2).then_some(()));
     directory.set("title", &["left"]);
     assert!(deliver(&server, RENAMED).starts_with("550"));
+
+    // With a cache, only the search that renews an absence can notice a return.
+    server.stop();
+    server.reconfigure(|options| options.set("identity", "mail_ttl", "\"200ms\""));
+    server.restart();
+    assert!(deliver(&server, "jd@example.org").starts_with("550"));
+    directory.change(&format!("modify\nreplace: title\n-\nreplace: mail\nmail: {JOHN}"));
+    wait::until("his return", || deliver(&server, "jd@example.org").starts_with("250").then_some(()));
+    assert_eq!(messages_of(&server, JOHN, "pencil"), 3);
 }
 
 #[test]

@@ -43,6 +43,11 @@ pub(super) fn entry(found: &SearchEntry, options: &LdapOptions) -> Option<Entry>
     Some(entry.with_quota(values(&options.quota).first().map(String::as_str), options.quota_unit))
 }
 
+/// Returns whether an entry shows another ID of the same kind, so that a search for this one cannot have found it.
+pub(super) fn has_other_id(found: &SearchEntry, id: &SourceId) -> bool {
+    first_value(found, &id.kind).is_some_and(|value| !value.eq_ignore_ascii_case(&id.value))
+}
+
 /// Attribute names are case-insensitive.
 fn named<'a, V>(attributes: &'a HashMap<String, Vec<V>>, attribute: &str) -> Option<&'a [V]> {
     let found = attributes.iter().find(|(name, _)| name.eq_ignore_ascii_case(attribute));

@@ -10,7 +10,7 @@ use tokio::net::{UnixListener, UnixStream};
 
 use super::*;
 use crate::entry::StoredPassword;
-use crate::testing::imap;
+use crate::testing::{entry, imap};
 
 const DN: &str = "uid=jdoe,dc=example,dc=org";
 
@@ -43,8 +43,11 @@ fn user() -> Vec<u8> {
         let values: Vec<u8> = values.iter().flat_map(|value| text(value)).collect();
         element(0x30, &[text(name), element(0x31, &values)].concat())
     };
-    let attributes =
-        [attribute("Mail", &["john.doe@example.org", "jd@example.org"]), attribute("mailQuota", &["100"])];
+    let attributes = [
+        attribute("Mail", &["john.doe@example.org", "jd@example.org"]),
+        attribute("mailQuota", &["100"]),
+        attribute("entryUUID", &["1"]),
+    ];
     element(SEARCH_ENTRY, &[text(DN), element(0x30, &attributes.concat())].concat())
 }
 
@@ -180,6 +183,31 @@ async fn missing_or_ambiguous_user_is_not_found() {
     assert!(source.find(&imap("nobody")).await.expect("an answer").is_none());
     let several = source.find(&imap("everybody")).await;
     assert!(matches!(several, Err(IdentityError::Ambiguous)));
+}
+
+#[tokio::test]
+async fn absence_lasts_only_if_the_search_finds_nobody_with_the_id() {
+    let server = Server::start();
+    let source = LdapSource::new(LdapOptions {
+        filter: "uid=%n".parse().expect("a filter"),
+        ..server.source().options
+    });
+    let mail = |name: &str| IdentityQuery::for_mail(imap(name).name);
+    let id = |value: &str| SourceId { kind: "entryUUID".to_owned(), value: value.as_bytes().to_vec() };
+    let (john, leaver, excluded) = (id("1"), id("2"), entry("ed(old)@example.org"));
+    assert_eq!(source.absence_filter(&mail("ed"), &leaver, None), r"(|(uid=ed)(entryUUID=\32))");
+    assert_eq!(
+        source.absence_filter(&mail("ed"), &leaver, Some(&entry("left@example.org"))),
+        r"(|(uid=ed)(&(entryUUID=\32)(|(uid=left)(!(mail=left@example.org)))))"
+    );
+
+    let nobody = source.search_absent(&mail("ed"), &leaver, Some(&excluded)).await;
+    assert!(matches!(nobody, Ok(Absence::Lasts(None))));
+    let successor = source.search_absent(&mail("jdoe"), &leaver, None).await;
+    assert!(matches!(successor, Ok(Absence::Lasts(Some(_)))));
+    for (name, id) in [("jdoe", &john), ("everybody", &leaver)] {
+        assert!(matches!(source.search_absent(&mail(name), id, None).await, Ok(Absence::Doubtful)), "{name}");
+    }
 }
 
 #[tokio::test]
