@@ -71,8 +71,6 @@ pub struct SourceFindings {
     pub missing_since: Option<Timestamp>,
     /// Whether staff have set a forward since then.
     pub has_staff_forward: bool,
-    /// Whether the source still had the owner then, but only for logins.
-    pub is_denied_mail: bool,
     /// The account's address, if the source has given it to somebody else, or has given the owner another.
     pub lost_address: Option<Address>,
 }
@@ -254,9 +252,6 @@ impl SourceFindings {
         if self.has_staff_forward {
             parts.push("forward".to_owned());
         }
-        if self.is_denied_mail {
-            parts.push("denied".to_owned());
-        }
         parts.extend(self.lost_address.as_ref().map(|address| format!("lost {address}")));
         parts
     }
@@ -273,7 +268,6 @@ impl SourceFindings {
                 }
                 ("missing", millis) => findings.missing_since = millis.parse().ok().map(Timestamp),
                 ("forward", _) => findings.has_staff_forward = true,
-                ("denied", _) => findings.is_denied_mail = true,
                 ("lost", address) => findings.lost_address = Address::parse(address),
                 _ => {}
             }
@@ -362,11 +356,10 @@ mod tests {
             listed: [address("sales@example.org")].into(),
             missing_since: Some(Timestamp(7)),
             has_staff_forward: true,
-            is_denied_mail: true,
             lost_address: Some(address("anna@example.org")),
         };
         let link = linked().with_findings(|stored| *stored = findings.clone());
-        let stored = b"\xe6\nanna@example.org\n\nweb12p1\nweb13p1\x1elisted sales@example.org\x1eid 00ff objectGUID\x1emissing 7\x1eforward\x1edenied\x1elost anna@example.org";
+        let stored = b"\xe6\nanna@example.org\n\nweb12p1\nweb13p1\x1elisted sales@example.org\x1eid 00ff objectGUID\x1emissing 7\x1eforward\x1elost anna@example.org";
         assert_eq!(Credentials::from(link.clone()).0, &stored[..]);
         assert_eq!((link.findings(), link.names()), (&findings, linked().names()));
         assert_eq!(link.with_key(SourceKey::new("uuid", b"ben")).findings().id, None);

@@ -50,7 +50,7 @@ impl Provisioner {
                 };
             }
             let Some(link) = account.credentials.source_link() else { return Ok(false) };
-            let Ownership { owner, successor, .. } = Box::pin(self.follow_owner(&account, &link)).await?;
+            let Ownership { owner, successor } = Box::pin(self.follow_owner(&account, &link)).await?;
             // A proxy of 0.6.0 would not ask who has the address instead.
             let must_defer = successor.is_some() && !self.store.keeps_source_findings();
             let takes_mail = match owner {
@@ -220,7 +220,7 @@ impl Provisioner {
         link: &SourceLink,
     ) -> Result<Option<AccountId>, StoreError> {
         let address = &account.address;
-        let Ownership { owner, successor, .. } = Box::pin(self.follow_owner(account, link)).await?;
+        let Ownership { owner, successor } = Box::pin(self.follow_owner(account, link)).await?;
         if matches!(&owner, Owner::Present(user) if !has_address(account, &user.address))
             && self.store.read_account(account.id, tables::account).await?.address != *address
         {
@@ -360,11 +360,7 @@ impl Provisioner {
         debug_assert!(!matches!(found.owner, Owner::Unknown), "an outage changes nothing");
         let lost_address = if has_lost_address { Some(account.address.clone()) } else { None };
         let stored = async {
-            self.update_findings(account, |findings| {
-                findings.is_denied_mail = found.is_denied_mail;
-                findings.lost_address.clone_from(&lost_address);
-            })
-            .await?;
+            self.update_findings(account, |findings| findings.lost_address.clone_from(&lost_address)).await?;
             self.store_absence(account, !matches!(found.owner, Owner::Present(_))).await
         };
         if let Err(error) = Box::pin(stored).await {

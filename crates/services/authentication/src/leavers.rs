@@ -5,11 +5,14 @@ use std::time::Duration;
 use account_store::tables;
 use accounts::AccountRouter;
 use futures::future::BoxFuture;
+use mailstore::account::Account;
+use mailstore::login::Protocols;
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::{AccountId, StoreError};
 use sasl::IdentityQuery;
 
-use crate::owners::Owner;
+use crate::login_name::self_service_query;
+use crate::owners::{Owner, owns};
 use crate::provisioning::Provisioner;
 
 /// The accounts with sessions take turns in this many shares, so each is checked every 20 minutes. That leaves room for a missed turn
@@ -55,11 +58,23 @@ impl Provisioner {
             Owner::Missing | Owner::Gone => {}
         }
         // A source may deny a user only their mail.
-        if self.find_for_login(&account).await?.is_some() {
+        if self.has_owner_for_logins(&account).await? {
             return Ok(());
         }
         let sessions = router.session_kick(&AccountSelector::Id(account.id), None).await?;
         tracing::info!(account = %account.id, sessions, "ended the sessions of a user whom the identity source no longer has");
         Ok(())
+    }
+
+    /// Returns whether the source has the owner of an account for a login with any protocol. These lookups are not cached.
+    async fn has_owner_for_logins(&self, account: &Account) -> Result<bool, StoreError> {
+        for protocol in Protocols::NAMES {
+            let login = IdentityQuery { protocol, ..self_service_query(account) };
+            let known = Box::pin(self.ask_sources(&login, Some(account))).await?;
+            if known.and_then(|known| known.profile).is_some_and(|user| owns(account, &user)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }

@@ -5,12 +5,10 @@ use futures::future::BoxFuture;
 use mailstore::account::{Account, AccountState};
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
-use mailstore::login::Protocols;
 use mailstore::login_method::{MISSING_DURATION, OwnerLookup, SourceLink};
 use mailstore::{SourceOutage, StoreError};
 use sasl::{IdSearch, IdentityQuery, KnownUser, UserProfile};
 
-use crate::login_name::self_service_query;
 use crate::provisioning::{Provisioner, has_address};
 
 /// Maximum number of aliases by which the owner of an account is looked for.
@@ -22,8 +20,7 @@ pub(crate) enum Owner {
     Present(Box<UserProfile>),
     /// They were not found, but may only have a new address or login name.
     Missing,
-    /// They have left: no user has their ID, they have been missing for seven days, or they are missing and the account is removed. Or
-    /// the source denies them their mail.
+    /// They have left: no user has their ID, they have been missing for seven days, or they are missing and the account is removed.
     Gone,
     /// The sources are unreachable, or this node has none.
     Unknown,
@@ -35,8 +32,6 @@ pub(crate) struct Ownership {
     pub(crate) owner: Owner,
     /// The other user, or users, whom the source gives the account's address.
     pub(crate) successor: Option<Box<UserProfile>>,
-    /// Whether the owner counts as gone because the source has them only for logins.
-    pub(crate) is_denied_mail: bool,
 }
 
 impl Provisioner {
@@ -76,41 +71,8 @@ impl Provisioner {
                 }
                 owner @ (Owner::Present(_) | Owner::Unknown) => owner,
             };
-            if matches!(owner, Owner::Missing) && Box::pin(self.is_denied_mail(account, link)).await {
-                return Ok(Ownership { owner: Owner::Gone, successor, is_denied_mail: true });
-            }
-            Ok(Ownership { owner, successor, is_denied_mail: false })
+            Ok(Ownership { owner, successor })
         })
-    }
-
-    /// Returns the owner of an account if the source has them for a login with any protocol. These lookups are not cached.
-    pub(crate) async fn find_for_login(&self, account: &Account) -> Result<Option<UserProfile>, StoreError> {
-        for protocol in Protocols::NAMES {
-            let login = IdentityQuery { protocol, ..self_service_query(account) };
-            let known = Box::pin(self.ask_sources(&login, Some(account))).await?;
-            if let Some(user) = known.and_then(|known| known.profile).filter(|user| owns(account, user)) {
-                return Ok(Some(user));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Returns whether an owner who was not found for mail still has the account's address for logins, and so has no new one. The source
-    /// is asked only when their absence begins.
-    async fn is_denied_mail(&self, account: &Account, link: &SourceLink) -> bool {
-        if link.missing_since().is_some() || !self.store.keeps_source_findings() {
-            return link.findings().is_denied_mail;
-        }
-        let Ok(Some(user)) = self.find_for_login(account).await else { return false };
-        if user.is_stale || !is_main_of(account, &user) {
-            return false;
-        }
-        // The answer for mail may be older than their entry.
-        let query =
-            IdentityQuery { bypasses_cache: true, ..IdentityQuery::for_mail(account.address.clone()) };
-        let found = Box::pin(self.ask_sources(&query, Some(account))).await;
-        found
-            .is_ok_and(|known| known.and_then(|known| known.profile).is_none_or(|user| !owns(account, &user)))
     }
 
     async fn search_owner(

@@ -1,6 +1,9 @@
 //! A fake identity source that finds its users by all their addresses, as a site's filter or query does.
 
+use std::collections::BTreeSet;
+
 use mailstore::AccountId;
+use mailstore::ports::AccountSelector;
 use mailstore::source_key::SourceId;
 use sasl::IdSearch;
 use testkit::source_month::{Person, users_of};
@@ -24,6 +27,10 @@ pub(super) struct Directory {
     pub(super) only_sends: Mutex<Option<usize>>,
     pub(super) is_unreachable: Mutex<bool>,
     pub(super) lookups: Mutex<usize>,
+    /// The distinct queries, each of which is one request to a source with a cache.
+    pub(super) queries: Mutex<BTreeSet<String>>,
+    /// The IDs that it has been searched for.
+    pub(super) searches: Mutex<BTreeSet<Vec<u8>>>,
 }
 
 pub(super) fn person(number: usize, address: &str, aliases: &[&str]) -> Person {
@@ -39,6 +46,13 @@ pub(super) async fn recipient(router: &AccountRouter, to: &str) -> Result<Accoun
     router.resolve(&address(to).into(), 0).await.map(|recipient| recipient.account)
 }
 
+/// Returns the accounts for which a team address would queue a copy.
+pub(super) async fn copies_of(router: &AccountRouter, team: AccountId) -> BTreeSet<AccountId> {
+    let info = router.account_show(&AccountSelector::Id(team)).await.expect("a team");
+    let found = router.look_up_targets(&info.account, &info.forwarding.forward.targets).await;
+    found.iter().filter_map(|found| found.reach.account()).collect()
+}
+
 impl Directory {
     pub(super) fn new(ids: Ids) -> Arc<Self> {
         Arc::new(Self {
@@ -47,6 +61,8 @@ impl Directory {
             only_sends: Mutex::default(),
             is_unreachable: Mutex::default(),
             lookups: Mutex::default(),
+            queries: Mutex::default(),
+            searches: Mutex::default(),
         })
     }
 
@@ -93,6 +109,7 @@ impl IdentitySource for Directory {
         if account.is_some_and(|account| account.credentials.source_link().is_none()) {
             return StoredAccounts.look_up(query, account).await;
         }
+        self.queries.lock().insert(format!("{query:?}"));
         let mut people = self.read()?;
         let only_sends = *self.only_sends.lock();
         people.retain(|person| only_sends != Some(person.number) || query.protocol == Protocols::SUBMISSION);
@@ -113,6 +130,7 @@ impl IdentitySource for Directory {
         if self.ids != Ids::Searchable {
             return Ok(IdSearch::Unsupported);
         }
+        self.searches.lock().insert(id.value.clone());
         let found =
             self.read()?.iter().map(|person| self.profile(person)).find(|user| user.id.as_ref() == Some(id));
         Ok(found.map_or(IdSearch::Absent, |user| IdSearch::Found(Box::new(user))))

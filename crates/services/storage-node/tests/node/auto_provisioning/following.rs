@@ -10,9 +10,9 @@ use mailstore::ports::{
 };
 use topology::FeatureLevel;
 
-use super::directory::{Directory, Ids, person, recipient};
+use super::directory::{Directory, Ids, copies_of, person, recipient};
 use super::*;
-use crate::teams::{Office, targets};
+use crate::teams::{INFO, Office, targets};
 
 const ANNA: &str = "anna.berg@example.org";
 const MARRIED: &str = "anna.roe@example.org";
@@ -232,30 +232,35 @@ async fn alias_of_an_account_that_cannot_follow_reaches_all_who_share_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn mail_of_a_user_who_may_only_send_is_refused_at_once() {
-    for ids in [Ids::Returned, Ids::None] {
+async fn mail_of_a_missing_user_is_deferred_for_seven_days_and_then_refused() {
+    for (ids, only_sends) in [(Ids::Returned, false), (Ids::None, false), (Ids::None, true)] {
         let source = Directory::new(ids);
-        source.publish([person(1, ED, &[])]);
-        let world = source.world(1).await;
-        let router = world.router();
-        let work = async {
-            assert_eq!(mail_for(&router, ED).await, Ok(()));
-            *source.only_sends.lock() = Some(1);
-            assert_eq!((mail_for(&router, ED).await, conflicts(&world)), (REFUSED, Vec::new()));
-            *source.lookups.lock() = 0;
-            assert_eq!(mail_for(&router, ED).await, REFUSED);
-            assert_eq!(
-                *source.lookups.lock(),
-                2,
-                "the check and its confirmation make the same query for mail"
-            );
-
-            *source.only_sends.lock() = None;
-            assert_eq!(mail_for(&router, ED).await, Ok(()));
-            source.publish([person(2, ANNA, &[])]);
-            assert_eq!(mail_for(&router, ED).await, DEFERRED);
-        };
-        world.with_maintenance(Box::pin(work)).await;
+        source.publish([person(1, ANNA, &[]), person(2, ED, &[SALES])]);
+        let office = Office::with(|machine| machine.identities = Arc::clone(&source) as _).await;
+        let router = &office.router;
+        office.team(INFO, &[ANNA, ED]).await.expect("a team");
+        router.alias_add(&by_address(ED), address(SUPPORT)).await.expect("an alias");
+        let team = office.served(recipient(router, INFO)).await.expect("a team");
+        if only_sends {
+            *source.only_sends.lock() = Some(2);
+        } else {
+            source.publish([person(1, ANNA, &[])]);
+        }
+        let nearly_a_week = Duration::from_hours(7 * 24).saturating_sub(10 * MINUTE);
+        for (pause, mail, copies, reported) in
+            [(MINUTE, DEFERRED, 2, 1), (nearly_a_week, DEFERRED, 2, 1), (10 * MINUTE, REFUSED, 1, 0)]
+        {
+            tokio::time::advance(pause).await;
+            let work = async {
+                for to in [ED, SALES, SUPPORT] {
+                    assert_eq!(mail_for(router, to).await, mail, "{ids:?}, {pause:?}, {to}");
+                }
+                assert_eq!(copies_of(router, team).await.len(), copies, "{ids:?}, {pause:?}");
+            };
+            office.served(Box::pin(work)).await;
+            office.wait(MINUTE).await;
+            assert_eq!(conflicts(&office.world).len(), reported, "{ids:?}, {pause:?}");
+        }
     }
 }
 
@@ -349,6 +354,32 @@ async fn delivery_asks_about_the_address_and_the_owner_and_nothing_else() {
         }
     };
     world.with_maintenance(Box::pin(work)).await;
+}
+
+/// The counts are those of version 0.6.0. `userdb` repeats the search for a leaver's ID as part of the query for their address.
+#[tokio::test(start_paused = true)]
+async fn delivery_needs_one_query_for_each_alias_and_user() {
+    for ids in ALL_IDS {
+        let source = Directory::new(ids);
+        source.publish([person(1, ANNA, &[SALES]), person(2, ED, &[]), person(3, JOHN, &[])]);
+        let mut office = Office::with(|machine| machine.identities = Arc::clone(&source) as _).await;
+        office.team(INFO, &[ANNA, ED]).await.expect("a team");
+        office.send("A", &[INFO, JOHN]).await;
+        let asked = || {
+            let queries = std::mem::take(&mut *source.queries.lock());
+            (queries.len(), std::mem::take(&mut *source.searches.lock()).len())
+        };
+        let searches = usize::from(ids == Ids::Searchable);
+        source.publish([person(1, ANNA, &[SALES]), person(2, ED, &[])]);
+        asked();
+        for (to, expected) in [(ANNA, (1, 0)), (SALES, (2, 0)), (SUPPORT, (1, 0)), (JOHN, (1, searches))] {
+            drop(office.served(mail_for(&office.router, to)).await);
+            assert_eq!(asked(), expected, "{ids:?}, {to}");
+        }
+        source.publish([person(1, ANNA, &[SALES])]);
+        office.send("B", &[INFO]).await;
+        assert_eq!(asked(), (2, searches), "{ids:?}, a team with a leaver");
+    }
 }
 
 #[tokio::test(start_paused = true)]
