@@ -50,7 +50,6 @@ pub use account_router::{AccountDefaults, AccountRouter};
 pub use import::MessageIdentity;
 pub use provisioning::AccountToProvision;
 pub use targets::{FoundTarget, Reach};
-pub use vacated_addresses::Vacancy;
 
 /// For the tests in `crates/services/storage-node/tests/node/internals`. With tests of its own, this crate would be compiled twice.
 #[doc(hidden)]

@@ -69,7 +69,7 @@ impl AccountRouter {
         }
         self.confirm_alias(alias).await?;
         // The former address of a renamed account waits for its owner's entry to change.
-        if self.vacancy(alias).await?.is_some_and(|vacancy| vacancy.account.id != account) {
+        if self.vacated_by(alias).await?.is_some_and(|renamed| renamed != account) {
             return Err(Rejection::AddressTaken.into());
         }
         self.alias_add(&AccountSelector::Id(account), alias.clone()).await?;

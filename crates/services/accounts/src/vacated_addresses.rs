@@ -13,7 +13,6 @@ use mailstore::account::Account;
 use mailstore::address::{Address, AddressState};
 use mailstore::border::BorderError;
 use mailstore::source_key::SourceKey;
-use mailstore::time::Timestamp;
 use mailstore::{AccountId, StoreError};
 
 use crate::AccountRouter;
@@ -25,15 +24,6 @@ const VACANCY_DURATION: Duration = Duration::from_hours(7 * 24);
 /// The kinds of the records' keys. No LDAP attribute has such a name.
 const BY_ADDRESS: &str = "vacancy.address";
 const BY_ACCOUNT: &str = "vacancy.account";
-
-/// An address that a rename has recently vacated.
-#[derive(Debug)]
-pub struct Vacancy {
-    /// The renamed account.
-    pub account: Account,
-    /// The time of the rename.
-    pub since: Timestamp,
-}
 
 fn key(kind: &str, id: &[u8]) -> Result<Address, StoreError> {
     let key = SourceKey::new(kind, id).map(|key| key.as_address().clone());
@@ -54,17 +44,16 @@ impl AccountRouter {
         Ok(())
     }
 
-    /// Returns the vacancy of an address, in any spelling, unless the renamed account has been removed.
-    pub async fn vacancy(&self, address: &Address) -> Result<Option<Vacancy>, StoreError> {
+    /// Returns the account that has recently vacated an address, in any spelling, unless it has been removed.
+    pub async fn vacated_by(&self, address: &Address) -> Result<Option<AccountId>, StoreError> {
         for spelling in Address::candidates(address.as_str()) {
             let key = key(BY_ADDRESS, spelling.as_str().as_bytes())?;
             if let Some(record) = self.address_record(&key).await?
-                && let Some(since) = self.vacated_at(&key).await?
+                && self.is_recent_vacancy(&key).await?
                 && let Some(info) = self.record_owner(&record).await?
                 && !is_removed(&info.account)
             {
-                let account = info.account;
-                return Ok(Some(Vacancy { account, since }));
+                return Ok(Some(info.account.id));
             }
         }
         Ok(None)
@@ -76,8 +65,7 @@ impl AccountRouter {
         address: &Address,
         account: AccountId,
     ) -> Result<(), StoreError> {
-        let vacated_by = self.vacancy(address).await?.map(|vacancy| vacancy.account.id);
-        let Some(other) = vacated_by.filter(|other| *other != account) else {
+        let Some(other) = self.vacated_by(address).await?.filter(|other| *other != account) else {
             return Ok(());
         };
         let keeps =
@@ -89,22 +77,22 @@ impl AccountRouter {
         Ok(())
     }
 
-    /// Returns whether an account has recently vacated an address.
+    /// Returns whether an account has recently vacated an address. From feature level 17, the account counts its owner's absence itself.
     pub async fn has_vacated(&self, account: AccountId) -> Result<bool, StoreError> {
         let key = key(BY_ACCOUNT, &account.0)?;
-        Ok(self.address_record(&key).await?.is_some() && self.vacated_at(&key).await?.is_some())
+        Ok(self.address_record(&key).await?.is_some() && self.is_recent_vacancy(&key).await?)
     }
 
     /// Returns whether an existing address record is one of a vacancy, and still counts.
     pub(crate) async fn is_current_vacancy(&self, key: &Address) -> Result<bool, StoreError> {
         let kind = key.as_str().split_once(':').map(|(kind, _)| kind);
         let is_vacancy = key.domain().is_none() && matches!(kind, Some(BY_ADDRESS | BY_ACCOUNT));
-        Ok(is_vacancy && self.vacated_at(key).await?.is_some())
+        Ok(is_vacancy && self.is_recent_vacancy(key).await?)
     }
 
-    /// Returns when a record was written, unless it has expired.
-    async fn vacated_at(&self, key: &Address) -> Result<Option<Timestamp>, StoreError> {
+    /// Returns whether a record has not expired yet.
+    async fn is_recent_vacancy(&self, key: &Address) -> Result<bool, StoreError> {
         let changed = self.at_leader(key.slot(), |node| async move { node.address_changed_at(key).await });
-        Ok(changed.await?.filter(|changed| self.now() < changed.after(VACANCY_DURATION)))
+        Ok(changed.await?.is_some_and(|changed| self.now() < changed.after(VACANCY_DURATION)))
     }
 }

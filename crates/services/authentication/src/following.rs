@@ -322,7 +322,7 @@ impl Provisioner {
         if !may_be_owner && user.lists(alias) {
             let router = self.store.router()?;
             // After a rename, the source has the owner's former address for a while.
-            if Box::pin(router.vacancy(alias)).await?.is_none_or(|vacancy| vacancy.account.id != account.id) {
+            if Box::pin(router.vacated_by(alias)).await? != Some(account.id) {
                 self.conflicts.note(alias, Conflict::AdministratorsAlias);
             }
         }

@@ -93,33 +93,6 @@ impl Provisioner {
         Ok(locked)
     }
 
-    /// Returns the owner of a renamed account, if the source still has the former address under one of their login names.
-    pub(crate) async fn find_at_former_address(
-        &self,
-        account: &Account,
-        link: &SourceLink,
-    ) -> Result<Option<UserProfile>, StoreError> {
-        let Some(former) = link.address().filter(|linked| **linked != account.address) else {
-            return Ok(None);
-        };
-        let mut names = link.names().to_vec();
-        // The name may have changed since the last login, unless the former address is a successor's.
-        if let Some((name, _)) = self.find_listed(former).await?
-            && !self.has_other_holder(former, account).await?
-        {
-            names.push(name);
-        }
-        for name in names {
-            if let Some(user) = self.ask_for_profile(&IdentityQuery::for_mail(name), None).await?
-                && !user.conflicts_with(account)
-                && Address::candidates(user.address.as_str()).contains(former)
-            {
-                return Ok(Some(user));
-            }
-        }
-        Ok(None)
-    }
-
     /// Stores the name with which the owner of a locally led account has given the source's password, if the source does not find them
     /// by the account's address. A failure does not fail the login.
     pub(crate) async fn learn_login_name(&self, account: &Account, name: &Address) {
@@ -199,16 +172,6 @@ impl Provisioner {
         self.store_link(account, link).await?;
         tracing::info!(account = %account.id, login_name = %name, "an account follows its identity source under a login name");
         Ok(())
-    }
-
-    pub(crate) async fn has_other_holder(
-        &self,
-        address: &Address,
-        account: &Account,
-    ) -> Result<bool, StoreError> {
-        let router = self.store.router()?;
-        let holder = Box::pin(router.account_of_address(address)).await?;
-        Ok(holder.is_some_and(|holder| holder != account.id))
     }
 
     /// Returns an account's link with one more login name, and without those that are no longer its owner's.

@@ -102,9 +102,6 @@ impl Provisioner {
             }
             successor.get_or_insert(user);
         }
-        if let Some(user) = Box::pin(self.find_at_former_address(account, link)).await? {
-            return Ok(Owner::Present(Box::new(user)));
-        }
         Box::pin(self.find_by_id(account, link)).await
     }
 
@@ -190,7 +187,12 @@ impl Provisioner {
         if !user.members.is_empty() || user.conflicts_with(account) {
             return Ok(true);
         }
-        Ok(!user.is_tied_to(account) && self.has_other_holder(&user.address, account).await?)
+        if user.is_tied_to(account) {
+            return Ok(false);
+        }
+        let router = self.store.router()?;
+        let holder = Box::pin(router.account_of_address(&user.address)).await?;
+        Ok(holder.is_some_and(|holder| holder != account.id))
     }
 }
 

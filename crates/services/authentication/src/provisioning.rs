@@ -19,7 +19,6 @@ use sasl::{IdentityQuery, IdentitySource, KnownUser, UserProfile};
 
 use crate::conflicts::{Conflict, Conflicts};
 use crate::links::LinkLocks;
-use crate::vacated_address::Evidence;
 
 /// A domain in which no user has an address (RFC 2606).
 pub(crate) const NO_DOMAIN: &str = "facteur.invalid";
@@ -98,11 +97,7 @@ impl Provisioner {
     ///
     /// # Errors
     /// If the source or storage is unavailable, and [`SourceOutage::OtherOwner`] if an operator has to decide whose the address is.
-    pub(crate) async fn provision(
-        &self,
-        profile: UserProfile,
-        evidence: Evidence,
-    ) -> Result<AddressRecord, StoreError> {
+    pub(crate) async fn provision(&self, profile: UserProfile) -> Result<AddressRecord, StoreError> {
         let router = self.store.router()?;
         if let Some(key) = &profile.key
             && let Some(info) = Box::pin(router.account_with_key(key)).await?
@@ -120,7 +115,7 @@ impl Provisioner {
             Box::pin(self.check_holder(&record, &profile)).await?;
             return Ok(record);
         }
-        Box::pin(self.check_not_vacated(&profile.address, evidence)).await?;
+        Box::pin(self.check_not_vacated(&profile.address)).await?;
         // Deliveries look the user up by this address. If the source cannot find them by it, all their mail would be
         // rejected, until the account has learnt their login name.
         let found = self.find_recipient(&profile.address, None).await?;
@@ -156,7 +151,7 @@ impl Provisioner {
         let owner = self.find_recipient(&holder.account.address, None).await?;
         if has_other_id || owner.is_none_or(|owner| owner.address != profile.address) {
             // The alias may be the account's former address, which the source has yet to give up.
-            Box::pin(self.check_not_vacated(&profile.address, Evidence::MayBeStale)).await?;
+            Box::pin(self.check_not_vacated(&profile.address)).await?;
             return Err(self.report_alias(&profile.address));
         }
         Ok(())
@@ -192,7 +187,7 @@ impl Provisioner {
     /// If storage is unavailable, and [`SourceOutage::OtherOwner`] if the address is an alias, or a rename has vacated it.
     pub(crate) async fn provision_by_token(&self, address: Address) -> Result<AddressRecord, StoreError> {
         if self.store.router()?.record_in_use(&address).await?.is_none() {
-            Box::pin(self.check_not_vacated(&address, Evidence::MayBeStale)).await?;
+            Box::pin(self.check_not_vacated(&address)).await?;
         }
         self.account_for(UserProfile::new(address), LoginMethod::Unset).await
     }
@@ -433,7 +428,7 @@ impl Provisioner {
     ) -> Result<AddressRecord, StoreError> {
         let wanted = Address::candidates(profile.address.as_str());
         let is_tied = profile.key.is_some();
-        let record = Box::pin(self.provision(profile, Evidence::MayBeStale)).await?;
+        let record = Box::pin(self.provision(profile)).await?;
         if !is_tied || wanted.contains(&record.address) {
             return Ok(record);
         }

@@ -1,9 +1,8 @@
 //! Keeps a user from getting a second account under the address that a rename has vacated, while their identity source still has it.
-
-use std::time::Duration;
+//!
+//! Only a user without a stable ID needs this. With one, the source changes first, and the account [follows](crate::following).
 
 use account_store::tables;
-use accounts::Vacancy;
 use futures::future::BoxFuture;
 use mailstore::account::Account;
 use mailstore::address::Address;
@@ -13,19 +12,6 @@ use sasl::IdentityQuery;
 
 use crate::conflicts::Conflict;
 use crate::provisioning::Provisioner;
-
-/// How long after a rename a source's entries for both addresses may be one person's: some tools add the new entry before they delete the
-/// old one, and a swap of addresses takes several steps.
-const CHANGE_DURATION_MAX: Duration = Duration::from_hours(1);
-
-/// How recent the evidence is that a user has an address.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Evidence {
-    /// The source has just been asked, as for every login.
-    Current,
-    /// The evidence is a cached lookup or an access token, which may be older than a change in the source.
-    MayBeStale,
-}
 
 impl Provisioner {
     /// Returns whether a login or a message could create another account at this one's address, if it were renamed.
@@ -38,27 +24,16 @@ impl Provisioner {
             return true;
         }
         // An outage of the source does not stop a rename.
-        self.has_user_now(&account.address, Some(account)).await.unwrap_or(true)
+        self.has_user_now(account).await.unwrap_or(true)
     }
 
-    /// Checks that the user at an address is not the owner of an account that has vacated it.
+    /// Checks that no account has vacated an address. Only an operator can tell its owner from a successor.
     ///
     /// # Errors
-    /// [`SourceOutage::OtherOwner`] if they may be the owner, and if the source or storage is unavailable.
-    pub(crate) async fn check_not_vacated(
-        &self,
-        address: &Address,
-        evidence: Evidence,
-    ) -> Result<(), StoreError> {
+    /// [`SourceOutage::OtherOwner`] if one has, and if storage is unavailable.
+    pub(crate) async fn check_not_vacated(&self, address: &Address) -> Result<(), StoreError> {
         let router = self.store.router()?;
-        let Some(Vacancy { account, since }) = Box::pin(router.vacancy(address)).await? else {
-            return Ok(());
-        };
-        let has_two_users = since.after(CHANGE_DURATION_MAX) <= router.now()
-            && self.has_user_now(&account.address, Some(&account)).await?
-            && (evidence == Evidence::Current || self.has_user_now(address, None).await?);
-        if has_two_users {
-            tracing::info!(account = %account.id, %address, "the identity source gives a renamed account's former address to another user");
+        if Box::pin(router.vacated_by(address)).await?.is_none() {
             return Ok(());
         }
         self.conflicts.note(address, Conflict::Vacated);
@@ -75,16 +50,16 @@ impl Provisioner {
             let account = self.store.read_account(account, tables::account).await?;
             // Under its former address, the account's login names find an owner who still has that.
             let before = Account { address: former.clone(), ..account.clone() };
-            Ok(self.has_user_now(former, Some(&before)).await?
-                && !self.has_user_now(&account.address, Some(&account)).await?)
+            Ok(self.has_user_now(&before).await? && !self.has_user_now(&account).await?)
         })
     }
 
-    /// Returns whether an address is a user's own in the source, and not only an alias. `account` supplies its login names.
-    async fn has_user_now(&self, address: &Address, account: Option<&Account>) -> Result<bool, StoreError> {
+    /// Returns whether an account's address is a user's own in the source, and not only an alias.
+    async fn has_user_now(&self, account: &Account) -> Result<bool, StoreError> {
+        let address = &account.address;
         let query = IdentityQuery { bypasses_cache: true, ..IdentityQuery::for_mail(address.clone()) };
         // With a password of its own, the account would be found instead of the source's user.
-        let linked = account.filter(|account| account.credentials.source_link().is_some());
+        let linked = account.credentials.source_link().is_some().then_some(account);
         let known = Box::pin(self.look_up_in_sources(&query, linked)).await?;
         let user = known.and_then(|known| known.profile);
         let is_own = user.is_some_and(|user| Address::candidates(address.as_str()).contains(&user.address));

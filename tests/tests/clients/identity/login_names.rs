@@ -46,24 +46,24 @@ fn only_the_mail_of_a_leaver_bounces() {
     assert_eq!(site.deliver(ANNA), "250", "before the first login");
 
     site.server.admin_ok(&["account", "rename", ANNA, RENAMED]);
-    assert_eq!(site.deliver(RENAMED), "250", "the file has the former address");
+    assert_eq!(site.deliver(RENAMED), "451", "the file has the former address");
     assert_eq!(site.deliver(ANNA), "451");
     assert_eq!(login(&site.server, "web12p1", SECRET), "UNAVAILABLE");
     site.write("web14p1", "user=anna@example.org");
-    assert_eq!(site.deliver(RENAMED), "250", "and another name");
+    assert_eq!(site.deliver(RENAMED), "451", "and another name");
     site.write("web12p1", "user=anna.berg@example.org");
     assert_eq!(site.deliver(RENAMED), "250");
 
     site.write("web13p1", "user=anna.berg@example.org");
     assert_eq!(site.deliver(RENAMED), "250", "the file has another name");
-    assert_eq!(messages_of(&site.server, "web13p1", SECRET), 5);
+    assert_eq!(messages_of(&site.server, "web13p1", SECRET), 3);
     assert_eq!(site.login_names(RENAMED), json!(["web13p1"]));
 
     site.write("web13p1", "user=anna@example.org");
     assert_eq!(site.deliver(RENAMED), "451", "only the file has the new address");
     site.server.admin_ok(&["account", "rename", RENAMED, ANNA]);
     assert_eq!(site.deliver(ANNA), "250");
-    assert_eq!(messages_of(&site.server, "web13p1", SECRET), 6);
+    assert_eq!(messages_of(&site.server, "web13p1", SECRET), 4);
 
     site.write("ben@example.org", "");
     assert_eq!(site.deliver(ANNA), "451", "she may only have a new address");

@@ -28,7 +28,6 @@ use crate::authenticator::{Authenticator, scram_of};
 use crate::guard::{CheckOutcome, Claimant};
 use crate::login_account::LoginAccount;
 use crate::provisioning::has_address;
-use crate::vacated_address::Evidence;
 
 /// An authenticated user whom their source admits, and their account if this node leads it.
 pub(super) type AdmittedUser = Result<(Address, Option<LoginAccount>), LoginFailure>;
@@ -348,7 +347,7 @@ impl LoginExchange {
         // The source determines the account, even if another account has the login name.
         let provisioner = &self.authenticator.provisioner;
         let Some(own) = found.filter(|found| belongs_to(found, &profile)) else {
-            return Ok(Ok((provisioner.provision(profile, Evidence::Current).await?.address, None)));
+            return Ok(Ok((provisioner.provision(profile).await?.address, None)));
         };
         provisioner.sync(&own.account, &profile).await?;
         Ok(Ok((own.account.address.clone(), Some(own))))

@@ -11,7 +11,6 @@ use super::admission::{account_at, refusal};
 use super::exchange::{AdmittedUser, LoginExchange, Progress};
 use super::source_check::{check_account, check_profile, identifies, identity_query};
 use crate::authenticator::Authenticator;
-use crate::vacated_address::Evidence;
 
 /// The user that a credential authenticates, or the failure and the error challenge for the client.
 type Proven = Result<Address, (Failure, Option<Bytes>)>;
@@ -66,7 +65,7 @@ impl LoginExchange {
         let known = provisioner.look_up_in_sources(&identity_query(request, &name), None).await?;
         if let Some(profile) = known.and_then(|user| user.profile).filter(is_named) {
             return Ok(match check_profile(request, &profile, false) {
-                Ok(()) => Ok((provisioner.provision(profile, Evidence::Current).await?.address, None)),
+                Ok(()) => Ok((provisioner.provision(profile).await?.address, None)),
                 Err(failure) => Err(failure),
             });
         }

@@ -29,7 +29,7 @@ async fn mail_does_not_bounce_while_only_the_account_or_the_source_has_the_new_a
         let work = async {
             login(&router, FIRST, PASSWORD).await.expect("a login");
             rename(JOHN, RENAMED).await;
-            assert_eq!(mail_for(&router, RENAMED).await, Ok(()));
+            assert_eq!(mail_for(&router, RENAMED).await, Err(RecipientRefusal::Undecided));
             source.name_user(FIRST, RENAMED);
             assert_eq!(mail_for(&router, RENAMED).await, Ok(()));
             assert_eq!(login(&router, FIRST, PASSWORD).await, Ok(RENAMED.to_owned()));

@@ -128,41 +128,17 @@ async fn account_can_take_a_vacated_address_whose_user_has_left() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn successor_gets_an_account_after_an_hour_if_the_source_has_both_users() {
-    for is_by_login in [false, true] {
-        let (source, world) = after_rename(1, JOHN).await;
-        let router = world.router();
-        source.name_user(RENAMED, RENAMED);
-        let early = world.with_maintenance(Box::pin(mail_for(&router, JOHN))).await;
-        assert_eq!(early, DEFERRED, "both entries may be John's");
-        tokio::time::advance(Duration::from_mins(61)).await;
-        let work = async {
-            *source.cached.lock() = source.users.lock().clone();
-            source.users.lock().remove(JOHN);
-            assert_eq!(mail_for(&router, JOHN).await, DEFERRED, "only the cache has both");
-            source.name_user(JOHN, JOHN);
-            if is_by_login {
-                assert_eq!(login(&router, JOHN, PASSWORD).await, Ok(JOHN.to_owned()));
-            } else {
-                assert_eq!(mail_for(&router, JOHN).await, Ok(()));
-            }
-            assert_eq!(accounts(&router).await, 3);
-
-            rename(&router, JOHN, "third@example.org").await;
-            assert_eq!(mail_for(&router, JOHN).await, DEFERRED, "the successor has vacated it");
-        };
-        world.with_maintenance(Box::pin(work)).await;
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn new_address_that_is_only_an_alias_in_the_source_names_no_second_user() {
+async fn successor_waits_for_the_operator_although_the_source_has_both_addresses() {
     let (source, world) = after_rename(1, JOHN).await;
     let router = world.router();
-    source.name_user(RENAMED, JOHN);
-    tokio::time::advance(Duration::from_mins(61)).await;
-    let outcome = world.with_maintenance(Box::pin(login(&router, JOHN, PASSWORD))).await;
-    assert_eq!(outcome, Err(LoginFailure::Unavailable));
+    source.name_user(RENAMED, RENAMED);
+    tokio::time::advance(Duration::from_hours(24)).await;
+    let work = async {
+        assert_eq!(mail_for(&router, JOHN).await, DEFERRED, "both entries may be John's");
+        assert_eq!(login(&router, JOHN, PASSWORD).await, Err(LoginFailure::Unavailable));
+    };
+    world.with_maintenance(Box::pin(work)).await;
+    assert_eq!(world.first_running().node.address_conflicts(), [(address(JOHN), "vacated")]);
 }
 
 #[tokio::test(start_paused = true)]
