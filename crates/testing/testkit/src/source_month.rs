@@ -34,6 +34,24 @@ pub enum Step {
     Rename(String, String),
     /// The operator removes the account at this address, if there is one.
     Remove(String),
+    /// The operator gives the account of this user an alias, and makes it the only target of a team address.
+    Attach {
+        /// The user's main address.
+        user: String,
+        /// The administrator's alias.
+        alias: String,
+        /// The team address.
+        team: String,
+    },
+    /// A message arrives for an alias or a team address that the operator has attached to a user whom the source has.
+    AttachedMail {
+        /// The alias or team address.
+        to: String,
+        /// The user's number.
+        user: usize,
+        /// Whether it may be deferred. It is never refused.
+        may_wait: bool,
+    },
     /// Mail arrives for these addresses, and the operator renames the accounts that are in the way, until no user's mail is deferred.
     Settle(Vec<String>),
 }
@@ -70,6 +88,7 @@ pub fn steps(has_ids: bool, below: &mut dyn FnMut(usize) -> usize) -> Vec<Step> 
         }
     }
     month.settle();
+    month.return_under_new_address();
     month.steps
 }
 
@@ -174,6 +193,41 @@ impl Month<'_> {
             (false, 1) => vec![publish, mail, rename],
             (false, _) => vec![publish, Step::Login(new), rename],
         });
+    }
+
+    /// A user with a team membership and an administrator's alias leaves, and returns under a new address after the server has
+    /// acted on their absence.
+    fn return_under_new_address(&mut self) {
+        let [old, new, alias, team] = std::array::from_fn(|_| self.new_address());
+        let mut returner =
+            Person { number: self.steps.len(), address: old.clone(), aliases: BTreeSet::new() };
+        self.present.push(returner.clone());
+        self.publish();
+        self.steps.push(Step::Mail(old.clone()));
+        self.steps.push(Step::Attach { user: old.clone(), alias: alias.clone(), team: team.clone() });
+
+        self.present.pop();
+        self.publish();
+        self.steps.extend([Step::Mail(old.clone()), Step::Mail(alias.clone())]);
+
+        returner.address.clone_from(&new);
+        if (self.below)(2) == 0 {
+            returner.aliases.insert(old.clone());
+        }
+        let user = returner.number;
+        self.present.push(returner);
+        self.publish();
+        let mut attached = [alias, team];
+        attached.rotate_left((self.below)(2));
+        self.steps.extend(attached.clone().map(|to| Step::AttachedMail { to, user, may_wait: true }));
+        // A source that cannot be searched for IDs shows the new address only with its first message.
+        self.steps.push(if self.has_ids {
+            Step::Mail(new.clone())
+        } else {
+            Step::Rename(old.clone(), new.clone())
+        });
+        self.steps.extend(attached.map(|to| Step::AttachedMail { to, user, may_wait: false }));
+        self.steps.push(Step::Settle(vec![old, new]));
     }
 
     /// Returns a new address, or one that nobody has any more.

@@ -42,6 +42,14 @@ pub(super) fn play(server: &Server, seed: u64, has_ids: bool, mut publish: impl 
                 site.if_exists(&["account", "rename", &site.here(&from), &site.here(&to)])
             }
             Step::Remove(name) => site.if_exists(&["account", "remove", &site.here(&name)]),
+            Step::Attach { user, alias, team } => {
+                server.admin_ok(&["alias", "add", &site.here(&user), &site.here(&alias)]);
+                server.admin_ok(&["team", "add", &site.here(&team), &site.here(&user)]);
+            }
+            Step::AttachedMail { to, user, may_wait } => {
+                let sent = site.mail_for(&site.here(&to), BTreeSet::from([user]));
+                assert!(may_wait || sent.is_ok(), "{to}: {sent:?}");
+            }
             Step::Settle(addresses) => site.settle(&Vec::from_iter(addresses.iter().map(|to| site.here(to)))),
         }
     }
@@ -66,7 +74,10 @@ impl Site<'_> {
 
     /// Fails if the message is for somebody, and is deferred.
     fn mail(&mut self, to: &str) -> Result<(), String> {
-        let users = users_of(&self.people, to);
+        self.mail_for(to, users_of(&self.people, to))
+    }
+
+    fn mail_for(&mut self, to: &str, users: BTreeSet<usize>) -> Result<(), String> {
         let subject = format!("Letter {} to {to}", self.accepted.len());
         let replies =
             lmtp::deliver(self.server.access().lmtp, &[to.to_owned()], &mail::message(&subject, "text"));

@@ -21,7 +21,7 @@ pub(super) enum Ids {
 }
 
 pub(super) struct Directory {
-    ids: Ids,
+    pub(super) ids: Ids,
     pub(super) people: Mutex<Vec<Person>>,
     /// The number of a person whom it finds only for submission.
     pub(super) only_sends: Mutex<Option<usize>>,

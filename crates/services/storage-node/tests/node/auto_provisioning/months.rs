@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use mailstore::AccountId;
-use mailstore::ports::{AccountSelector, MtaDirectory};
+use mailstore::ports::{AccountSelector, ForwardingAdministration, MtaDirectory};
 use simulation::Random;
 use testkit::source_month::{Step, steps, users_of};
 
-use super::directory::{Directory, Ids, recipient};
+use super::directory::{Directory, Ids, copies_of, recipient};
 use super::*;
+use crate::teams::targets;
 
 /// Rounds of mail and remedies after which nothing may be deferred.
 const ROUNDS_MAX: usize = 4;
@@ -39,7 +40,26 @@ impl Site<'_> {
                     self.router.account_remove(&by_address(&name), None).await.expect(&self.history);
                 }
             }
+            Step::Attach { user, alias, team } => {
+                self.router.alias_add(&by_address(&user), address(&alias)).await.expect(&self.history);
+                self.router.team_add(address(&team), targets(&[user.as_str()])).await.expect(&self.history);
+            }
+            Step::AttachedMail { to, user, may_wait } => self.attached_mail(&to, user, may_wait).await,
             Step::Settle(addresses) => self.settle(&addresses).await,
+        }
+    }
+
+    async fn attached_mail(&self, to: &str, user: usize, may_wait: bool) {
+        let own = self.accounts[&user];
+        match recipient(self.router, to).await {
+            Ok(account) if account == own => {}
+            Ok(team) => {
+                assert_eq!(copies_of(self.router, team).await, BTreeSet::from([own]), "{}", self.history)
+            }
+            Err(refusal) => {
+                assert_eq!(refusal, RecipientRefusal::Undecided, "{}", self.history);
+                assert!(may_wait && self.source.ids != Ids::Searchable, "{}", self.history);
+            }
         }
     }
 
