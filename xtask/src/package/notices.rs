@@ -10,12 +10,17 @@ use super::sbom::Component;
 
 /// Lower-case prefixes of licence file names.
 const NAMES: &[&str] = &["license", "licence", "copying", "copyright", "notice", "unlicense"];
+/// The licences of data that a crate contains without shipping their text, by the crate's name.
+const EMBEDDED: &[(&str, &str)] = &[("pdf_oxide", include_str!("adobe-licence.txt"))];
 
 /// Returns each distinct licence text once, under the names of the crates that use it.
 pub fn make(components: &[Component]) -> Result<String> {
     let mut holders: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for component in components {
         let name = format!("{} {} ({})", component.name, component.version, component.licence);
+        for (_, text) in EMBEDDED.iter().filter(|(holder, _)| *holder == component.name) {
+            holders.entry(text.trim().to_owned()).or_default().insert(name.clone());
+        }
         for file in files(&component.directory)? {
             let text = fs::read(&file).with_context(|| format!("reading {}", file.display()))?;
             let text = String::from_utf8_lossy(&text).replace("\r\n", "\n");
@@ -77,5 +82,6 @@ mod tests {
             "three 1.0.0 (MIT)\n\nAnother",
         ];
         assert_eq!(parts, expected);
+        assert!(make(&[component("pdf_oxide", "Permission")]).expect("made").contains("Adobe. All rights"));
     }
 }
