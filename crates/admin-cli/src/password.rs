@@ -58,14 +58,20 @@ fn ask_twice(prompt: &mut dyn PasswordPrompt) -> Result<Zeroizing<String>, CliEr
     if password == again { Ok(password) } else { Err(CliError::PasswordsDiffer) }
 }
 
-/// Reads a line without its line ending.
+/// Reads a line of UTF-8, without a byte-order mark and its line ending. It does not wait for the rest of the input.
 fn read_line(input: &mut dyn BufRead) -> io::Result<String> {
     // Preallocate, so that no reallocation leaves copies of the password in memory.
-    let mut line = String::with_capacity(usize::try_from(PASSWORD_BYTES_MAX).unwrap_or(0));
-    input.take(PASSWORD_BYTES_MAX).read_line(&mut line)?;
-    let end = line.trim_end_matches(['\r', '\n']).len();
-    line.truncate(end);
-    Ok(line)
+    let mut bytes = Zeroizing::new(Vec::with_capacity(usize::try_from(PASSWORD_BYTES_MAX).unwrap_or(0)));
+    input.take(PASSWORD_BYTES_MAX).read_until(b'\n', &mut bytes)?;
+    match str::from_utf8(&bytes) {
+        Ok(line) if !line.contains('\0') => {
+            Ok(line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned())
+        }
+        Ok(_) | Err(_) => Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            "the input is UTF-16 or another encoding than UTF-8; save it as UTF-8",
+        )),
+    }
 }
 
 /// Prompts on the controlling terminal, even if standard input and output are redirected.
@@ -96,5 +102,19 @@ fn terminal() -> io::Result<File> {
             Err(io::Error::other("this process is in the background"))
         }
         _ => Ok(terminal),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn password_must_be_utf_8() {
+        assert_eq!(read_line(&mut "\u{feff}sésame\r\nrest".as_bytes()).expect("read"), "sésame");
+        for mut input in [&b"\xff\xfea\0\n\0"[..], b"a\0b\0\n\0", b"s\xe9same\n"] {
+            let error = read_line(&mut input).expect_err("not UTF-8");
+            assert!(error.to_string().ends_with("save it as UTF-8"), "{error}");
+        }
     }
 }
