@@ -6,11 +6,12 @@
 //! Extracts are stored. When the text of a document changes, raise `EXTRACT_VERSION` in the crate `search`.
 #![deny(missing_docs)]
 
-mod dates;
 mod long_sheets;
 mod microsoft;
+mod number_format;
 mod open_document;
 mod pdf;
+mod sheets;
 #[cfg(test)]
 mod tests;
 mod text;

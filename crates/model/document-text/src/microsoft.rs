@@ -7,11 +7,11 @@ use office_oxide::doc::DocError;
 use office_oxide::options::{Damage, ParseOptions};
 use office_oxide::ppt::PptError;
 use office_oxide::xls::XlsError;
-use office_oxide::xlsx::{CellValue, XlsxDocument};
 use office_oxide::{Document, DocumentFormat, OfficeError};
 
+use crate::sheets::{self, Styles};
 use crate::text::Text;
-use crate::{damaged, dates, locked, long_sheets};
+use crate::{damaged, locked, long_sheets};
 
 /// The stream that each binary format has in its compound file.
 const STREAMS: [(&str, DocumentFormat); 4] = [
@@ -21,21 +21,22 @@ const STREAMS: [(&str, DocumentFormat); 4] = [
     ("PowerPoint Document", DocumentFormat::Ppt),
 ];
 
-/// Maximum length of a number format in Excel.
-const PADDED_DIGITS_MAX: usize = 255;
-
 /// Reads a compound file (MS-CFB), which holds a binary format, an encrypted package, or something that is no document.
 pub(crate) fn read_compound_file(file: Vec<u8>, text: &mut Text<'_>) -> io::Result<()> {
-    let container = CfbReader::new(Cursor::new(file.as_slice())).map_err(damaged)?;
+    let mut container = CfbReader::new(Cursor::new(file.as_slice())).map_err(damaged)?;
     if container.has_stream("EncryptedPackage") {
         return Err(locked());
     }
-    let found = STREAMS.into_iter().find(|(stream, _)| container.has_stream(stream));
+    let Some((stream, format)) = STREAMS.into_iter().find(|(stream, _)| container.has_stream(stream)) else {
+        return Ok(());
+    };
+    let styles = if format == DocumentFormat::Xls {
+        Styles::of_xls(&container.open_stream(stream).map_err(damaged)?)
+    } else {
+        Styles::default()
+    };
     drop(container);
-    match found {
-        Some((_, format)) => read(file, format, text),
-        None => Ok(()),
-    }
+    read_with_styles(file, format, styles, text)
 }
 
 pub(crate) fn read_workbook(file: Vec<u8>, text: &mut Text<'_>) -> io::Result<()> {
@@ -48,43 +49,31 @@ pub(crate) fn read_workbook(file: Vec<u8>, text: &mut Text<'_>) -> io::Result<()
 }
 
 pub(crate) fn read(file: Vec<u8>, format: DocumentFormat, text: &mut Text<'_>) -> io::Result<()> {
+    read_with_styles(file, format, Styles::default(), text)
+}
+
+/// Only an `.xls` file needs `styles`.
+fn read_with_styles(
+    file: Vec<u8>,
+    format: DocumentFormat,
+    styles: Styles,
+    text: &mut Text<'_>,
+) -> io::Result<()> {
     let mut options = ParseOptions::default();
     options.lazy_pictures = true;
     // The library also counts white space. With this margin our limit comes first, and reports the cut.
     options.limits.text_chars = text.bytes_left().saturating_mul(4).max(1 << 20);
     let document =
         Document::from_reader_with(Cursor::new(file), format, &options).map_err(|error| failure(&error))?;
-    if matches!(document.format(), DocumentFormat::Xlsx | DocumentFormat::Xls) {
-        dates::push_rows(&document.plain_text(), text)?;
+    if let Some(workbook) = document.as_xlsx() {
+        sheets::read_xlsx(workbook, text)?;
+    } else if let Some(workbook) = document.as_xls() {
+        sheets::read_xls(workbook, styles, text)?;
     } else {
         text.push(&document.plain_text())?;
     }
-    if let Some(workbook) = document.as_xlsx() {
-        push_padded_numbers(workbook, text)?;
-    }
     text.flush()?;
     if lacks_part(&document) { Err(damaged("a part is unreadable")) } else { Ok(()) }
-}
-
-/// Writes the numbers that a format such as `00000` shows with leading zeros, as in postal codes. `office_oxide` omits the zeros.
-fn push_padded_numbers(workbook: &XlsxDocument, text: &mut Text<'_>) -> io::Result<()> {
-    let Some(styles) = &workbook.styles else {
-        return Ok(());
-    };
-    for cell in workbook.worksheets.iter().flat_map(|sheet| &sheet.rows).flat_map(|row| &row.cells) {
-        if let CellValue::Number(number) = &cell.value
-            && let Some(code) = cell.style_index.and_then(|style| styles.number_format_for(style))
-            && (2..=PADDED_DIGITS_MAX).contains(&code.len())
-            && code.bytes().all(|byte| byte == b'0')
-        {
-            let padded = format!("{number:0width$.0}", width = code.len());
-            if padded.starts_with('0') {
-                text.push(&padded)?;
-                text.end_word();
-            }
-        }
-    }
-    Ok(())
 }
 
 fn lacks_part(document: &Document) -> bool {

@@ -1,3 +1,6 @@
+mod binary_formats;
+mod number_formats;
+
 use std::fmt::Write as _;
 
 use testkit::documents::{docx, pdf, pdf_page, pdf_pages, pdf_stream, xlsx, zip};
@@ -116,25 +119,11 @@ fn office_documents_yield_their_text_without_markup() {
 #[test]
 fn cells_are_read_as_they_are_shown() {
     let row = r#"<row><c s="1"><v>1234.5</v></c><c s="2"><v>46096</v></c><c><f>A1</f><v>4711</v></c></row>"#;
-    let text = text_of(&xlsx(&row.repeat(2)));
-    assert!(text.starts_with("Sheet 1,234.50 2026-03-15 4711 "), "{text}");
-    for date in ["15.03.2026", "15/03/2026", "3/15/2026", "15-Mar-26"] {
-        assert_eq!(text.split(' ').filter(|word| *word == date).count(), 1, "{date} in {text}");
-    }
-    assert!(text.contains("15 March 2026") && text.contains("March 15, 2026"), "{text}");
-}
-
-#[test]
-fn number_keeps_the_leading_zeros_of_its_format() {
-    let file = xlsx(r#"<row><c s="2"><v>1067</v></c><c s="2"><v>80331</v></c></row>"#);
-    let mut parts = Vec::new();
-    for (name, _) in zip_file::parts(&file).expect("a ZIP file") {
-        let part = zip_file::open_part(&file, &name).expect("readable").expect("listed");
-        let xml = std::io::read_to_string(part).expect("text");
-        parts.push((name, xml.replace(r"dd\.mm\.yyyy", "00000")));
-    }
-    let parts: Vec<(&str, &str)> = parts.iter().map(|(name, xml)| (name.as_str(), xml.as_str())).collect();
-    assert_eq!(text_of(&zip(&parts)), "Sheet 1067 80331 01067");
+    let cells = "1,234.50 15.03.2026 4711";
+    assert_eq!(text_of(&xlsx(&row.repeat(2))), format!("Sheet {cells} {cells} 1.234,50 1 234,50 2026-03-15"));
+    let strict =
+        r#"<row><c s="2" t="d"><v>2026-03-15T14:05:00</v></c><c t="inlineStr"><is><t>due</t></is></c></row>"#;
+    assert_eq!(text_of(&xlsx(strict)), "Sheet 15.03.2026 due 2026-03-15");
 }
 
 #[test]
