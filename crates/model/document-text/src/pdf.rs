@@ -1,19 +1,28 @@
 //! PDF (ISO 32000-1): `pdf_oxide` reads each page, and this module joins the words that wrap at the end of a line.
 
 mod filters;
+pub(crate) mod long_file;
 
 use std::collections::BTreeSet;
 use std::io;
 
 use pdf_oxide::PdfDocument;
 use pdf_oxide::converters::ConversionOptions;
+use pdf_oxide::layout::TextSpan;
 
 use crate::text::{SOFT_HYPHEN, Text};
 use crate::{damaged, locked};
 
+/// The library lays out about a hundred pages in a second, so it would not finish a longer file within a child's CPU time.
+pub(crate) const LAID_OUT_PAGES_MAX: usize = 250;
 /// The library's caches of objects, forms and fonts can outgrow a child's memory, and have no settings. Reopening a file empties them.
-/// That takes up to half a second, so it is done only after as many pages as fill this much of the file on average.
+/// That takes up to half a second, so it is done only after as many pages of a long file as fill this much of it on average.
 const BYTES_PER_OPENING: usize = 4 << 20;
+
+pub(crate) struct Page {
+    pub(crate) lines: String,
+    spans: Vec<TextSpan>,
+}
 
 pub(crate) fn read(file: Vec<u8>, text: &mut Text<'_>) -> io::Result<()> {
     let openings = file.len().div_ceil(BYTES_PER_OPENING);
@@ -21,29 +30,48 @@ pub(crate) fn read(file: Vec<u8>, text: &mut Text<'_>) -> io::Result<()> {
     if filters::inline(&mut document) {
         document = reopen(document)?;
     }
-    // Finding tables takes time, and only pads their cells.
-    let options = ConversionOptions { extract_tables: false, ..ConversionOptions::default() };
-    let mut result = Ok(());
     let pages = document.page_count().map_err(damaged)?;
-    for page in 0..pages {
-        if page > 0 && page.is_multiple_of(pages.div_ceil(openings)) {
+    let is_long = pages > LAID_OUT_PAGES_MAX;
+    if !is_long {
+        // Only reopening needs this second copy. It would not help here, because a layout reads all pages again.
+        document.source_bytes = Vec::new();
+    }
+    let mut result = Ok(());
+    for number in 0..pages {
+        if is_long && number > 0 && number.is_multiple_of(pages.div_ceil(openings)) {
             document = reopen(document)?;
         }
-        match document.extract_text_with_options(page, &options) {
-            Ok(lines) => {
-                let lines = unwrapped(&lines);
-                // The library has cached them.
-                let spans = document.extract_spans(page).unwrap_or_default();
-                let spans: Vec<&str> = spans.iter().map(|span| span.text.as_str()).collect();
-                text.push(&lines)?;
-                text.push(&hyphenated_words(&lines, &spans))?;
-                text.end_word();
-                text.flush()?;
+        let page =
+            if is_long { long_file::page(&document, number) } else { laid_out_page(&document, number) };
+        match page {
+            // The library takes a page whose content it cannot decode for an empty one.
+            Ok(page) if page.lines.trim().is_empty() => {
+                if let Err(error) = document.get_page_content_data(number) {
+                    result = Err(damaged(error));
+                }
             }
+            Ok(page) => push_page(&page, text)?,
             Err(error) => result = Err(damaged(error)),
         }
     }
     result
+}
+
+fn laid_out_page(document: &PdfDocument, number: usize) -> pdf_oxide::error::Result<Page> {
+    // Finding tables takes time, and only pads their cells.
+    let options = ConversionOptions { extract_tables: false, ..ConversionOptions::default() };
+    let lines = document.extract_text_with_options(number, &options)?;
+    // The library has cached the spans.
+    Ok(Page { lines, spans: document.extract_spans(number).unwrap_or_default() })
+}
+
+fn push_page(page: &Page, text: &mut Text<'_>) -> io::Result<()> {
+    let lines = unwrapped(&page.lines);
+    let spans: Vec<&str> = page.spans.iter().map(|span| span.text.as_str()).collect();
+    text.push(&lines)?;
+    text.push(&hyphenated_words(&lines, &spans))?;
+    text.end_word();
+    text.flush()
 }
 
 fn open(file: Vec<u8>) -> io::Result<PdfDocument> {

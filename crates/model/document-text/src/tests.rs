@@ -93,11 +93,29 @@ fn pdf_fields_are_read_without_an_appearance() {
 
 #[test]
 fn every_page_of_a_long_pdf_is_read() {
-    let pages: Vec<_> = (1..=71).map(|number| format!("Page {number}")).collect();
-    assert_eq!(text_of(&pdf_pages(&pages)), pages.join(" "));
+    let mut pages: Vec<_> = (0..=pdf::LAID_OUT_PAGES_MAX).map(|number| format!("Page {number}")).collect();
+    assert_eq!(text_of(&pdf_pages(&pages[..71])), pages[..71].join(" "));
     // A large file is reopened on the way.
-    let large = [pages[0].clone(), format!("Page 2) Tj %{}\n(", "x".repeat(4 << 20))];
-    assert_eq!(text_of(&pdf_pages(&large)), "Page 1 Page 2");
+    let expected = pages.join(" ");
+    pages[1] = format!("Page 1) Tj %{}\n(", "x".repeat(4 << 20));
+    assert_eq!(text_of(&pdf_pages(&pages)), expected);
+}
+
+#[test]
+fn page_of_a_long_pdf_has_its_words_lines_and_fields() {
+    let field = "<< /Type /Annot /Subtype /Widget /FT /Tx /T (name) /V (Dupont) /Rect [72 600 200 620] >>";
+    let content =
+        "BT /F 12 Tf 14 TL 72 700 Td (In) Tj /F 11 Tf (voice) Tj 60 0 Td (4711) Tj -60 -14 Td (Name) Tj ET";
+    let file = replaced(pdf_page(content, "", &[field.into()]), "/MediaBox [0 0 595 842]", "/Annots [5 0 R]");
+    let document = pdf_oxide::PdfDocument::from_bytes(file).expect("a PDF");
+    let lines = pdf::long_file::page(&document, 0).expect("a page").lines;
+    assert_eq!(lines.split_whitespace().collect::<Vec<_>>(), ["Invoice", "4711", "Name", "Dupont"]);
+}
+
+#[test]
+fn pdf_with_a_page_that_cannot_be_decoded_is_damaged() {
+    let document = replaced(pdf("Invoice"), "/FlateDecode", "/Unknown");
+    assert_eq!(read(&document, usize::MAX), (String::new(), Some(ErrorKind::InvalidData)));
 }
 
 #[test]
