@@ -6,6 +6,7 @@ pub(crate) mod long_file;
 use std::collections::BTreeSet;
 use std::io;
 
+use memchr::memmem;
 use pdf_oxide::PdfDocument;
 use pdf_oxide::converters::ConversionOptions;
 use pdf_oxide::layout::TextSpan;
@@ -24,7 +25,8 @@ pub(crate) struct Page {
     spans: Vec<TextSpan>,
 }
 
-pub(crate) fn read(file: Vec<u8>, text: &mut Text<'_>) -> io::Result<()> {
+pub(crate) fn read(mut file: Vec<u8>, text: &mut Text<'_>) -> io::Result<()> {
+    end_objects_with_line_feeds(&mut file);
     let openings = file.len().div_ceil(BYTES_PER_OPENING);
     let mut document = open(file)?;
     if filters::inline(&mut document) {
@@ -55,6 +57,16 @@ pub(crate) fn read(file: Vec<u8>, text: &mut Text<'_>) -> io::Result<()> {
         }
     }
     result
+}
+
+/// Acrobat ends lines with CR. The library reads each object up to the next LF, which can be a megabyte away in a tagged file.
+pub(crate) fn end_objects_with_line_feeds(mut file: &mut [u8]) {
+    const END: &[u8] = b"endobj\r";
+    let finder = memmem::Finder::new(END);
+    while let Some(at) = finder.find(file) {
+        file = &mut file[at + END.len() - 1..];
+        file[0] = b'\n';
+    }
 }
 
 fn laid_out_page(document: &PdfDocument, number: usize) -> pdf_oxide::error::Result<Page> {

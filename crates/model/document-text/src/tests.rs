@@ -113,6 +113,13 @@ fn page_of_a_long_pdf_has_its_words_lines_and_fields() {
 }
 
 #[test]
+fn objects_of_a_pdf_end_with_line_feeds_at_the_same_offsets() {
+    let mut file = *b"1 0 obj\r(a\r)\rendobj\r2 0 obj\r3\rendobj\r";
+    pdf::end_objects_with_line_feeds(&mut file);
+    assert_eq!(&file, b"1 0 obj\r(a\r)\rendobj\n2 0 obj\r3\rendobj\n");
+}
+
+#[test]
 fn pdf_with_a_page_that_cannot_be_decoded_is_damaged() {
     let document = replaced(pdf("Invoice"), "/FlateDecode", "/Unknown");
     assert_eq!(read(&document, usize::MAX), (String::new(), Some(ErrorKind::InvalidData)));
