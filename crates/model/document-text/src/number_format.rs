@@ -19,13 +19,9 @@ pub(crate) const SECONDS_PER_DAY: f64 = 86_400.0;
 const SHORT_DATES: [&str; 4] = ["yyyy-mm-dd", "dd/mm/yyyy", "m/d/yyyy", "yyyy/mm/dd"];
 const SHORT_DATES_WITH_TIME: [&str; 4] =
     ["yyyy-mm-dd hh:mm", "dd/mm/yyyy hh:mm", "m/d/yyyy h:mm", "yyyy/mm/dd h:mm"];
-/// The prefixes that select the region's long date or time, with its most common code. The code after them is that of the United States.
-const REGIONAL_PREFIXES: [(&str, &str); 4] = [
-    ("[$-F800]", "dd mmmm yyyy"),
-    ("[$-x-sysdate]", "dd mmmm yyyy"),
-    ("[$-F400]", "hh:mm:ss"),
-    ("[$-x-systime]", "hh:mm:ss"),
-];
+/// The prefixes that select the region's long date or time, whatever code follows them.
+const LONG_DATE_PREFIXES: [&str; 2] = ["[$-F800]", "[$-x-sysdate]"];
+const LONG_TIME_PREFIXES: [&str; 2] = ["[$-F400]", "[$-x-systime]"];
 
 pub(crate) struct NumberFormat {
     id: u32,
@@ -39,10 +35,13 @@ impl NumberFormat {
     pub(crate) fn new(id: u32, code: Option<String>) -> Self {
         let codes = match (code.as_deref(), id) {
             (Some(""), _) => vec!["General"],
-            (Some(code), _) => match REGIONAL_PREFIXES.iter().find(|(prefix, _)| code.starts_with(*prefix)) {
-                Some((_, common)) => vec![code, *common],
-                None => vec![code],
-            },
+            (Some(code), _) if LONG_DATE_PREFIXES.iter().any(|prefix| code.starts_with(*prefix)) => {
+                vec!["dddd, mmmm d, yyyy", "dd mmmm yyyy"]
+            }
+            (Some(code), _) if LONG_TIME_PREFIXES.iter().any(|prefix| code.starts_with(*prefix)) => {
+                vec!["h:mm:ss AM/PM", "hh:mm:ss"]
+            }
+            (Some(code), _) => vec![code],
             // Most regions write two digits for the hour, and a search for `9:30` finds those too.
             (None, 20) => vec!["hh:mm"],
             (None, 21) => vec!["hh:mm:ss"],

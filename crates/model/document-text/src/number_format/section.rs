@@ -41,8 +41,10 @@ pub(super) fn parse(code: &str) -> Vec<Section> {
             ';' => sections.push(std::mem::take(&mut section)),
             '"' => tokens.extend(rest.by_ref().take_while(|next| *next != '"').map(Token::Literal)),
             '\\' => tokens.extend(rest.next().map(Token::Literal)),
-            // The next character only pads the cell.
-            '_' | '*' => {
+            // A space as wide as the next character.
+            '_' => tokens.extend(rest.next().map(|_| Token::Literal(' '))),
+            // The next character only fills the cell.
+            '*' => {
                 rest.next();
             }
             '[' => section.add_brackets(&rest.by_ref().take_while(|next| *next != ']').collect::<String>()),

@@ -13,7 +13,7 @@ fn notations(id: u32, code: Option<&str>, value: f64) -> Vec<String> {
 
 fn check(cases: &[(&str, f64, &str)]) {
     for (code, value, expected) in cases {
-        assert_eq!(notations(164, Some(*code), *value)[0], *expected, "{code}");
+        assert_eq!(notations(164, Some(*code), *value)[0].trim(), *expected, "{code}");
     }
 }
 
@@ -43,6 +43,7 @@ fn amounts_are_rounded_and_signed_as_in_excel() {
         (accounting, 0.0, "$-"),
         ("0.00;[Red]-0.00", -999.999, "-1000.00"),
         ("0.00;@", -2.675, "-2.68"),
+        ("0.00_)[$€]", 12.5, "12.50 €"),
         ("0.0#", 12.5, "12.5"),
         (".00", 12.5, "12.50"),
         ("0.0%", 0.195, "19.5%"),
@@ -60,6 +61,7 @@ fn dates_and_times_follow_their_code_and_language() {
         ("DD.MM.YYYY", MOMENT, "15.03.2026"),
         ("d-mmm-yy;@", MOMENT, "15-Mar-26"),
         ("hh:mm dd.mm.yy", MOMENT, "14:05 15.03.26"),
+        (r"[$-F800]dddd\,\ mmmm\ dd\,\ yyyy", THIRD_OF_APRIL, "Friday, April 3, 2026"),
         ("h.mm", MOMENT, "14.05"),
         (r"[$-409]h:mm:ss\ AM/PM", MOMENT, "2:05:09 PM"),
         ("h:mm AM/PM", 0.0, "12:00 AM"),
