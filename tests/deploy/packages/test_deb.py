@@ -25,7 +25,9 @@ def older(podman: Podman, package: Path) -> Path:
 
 @pytest.mark.long
 def test_lintian_is_clean(podman: Podman, package: Path) -> None:
-    found = podman.run("lintian", "--allow-root", "--fail-on=none", package).stdout
+    # Unlike a release build, the test build is not position-independent.
+    options = ["--allow-root", "--fail-on=none", "--suppress-tags=hardening-no-pie"]
+    found = podman.run("lintian", *options, package).stdout
     assert found == ""
 
 
