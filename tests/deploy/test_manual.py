@@ -77,7 +77,7 @@ def test_phone_can_search_and_navigate_offline(repository: Path, tmp_path: Path)
     assert built.returncode == 0, built.stderr
     options = ["--disable-gpu", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND"]
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=options)
+        browser = playwright.chromium.launch(executable_path=shutil.which("chromium-headless-shell"), args=options)
         page = browser.new_page(viewport={"width": 390, "height": 844})
         requests, errors = [], []
         page.on("request", lambda request: requests.append(request.url))

@@ -30,7 +30,8 @@ def server(facteur: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
 @pytest.fixture(scope="package")
 def browser() -> Iterator[Browser]:
     """The system's Chromium, which can reach only loopback."""
-    chromium = shutil.which("chromium")
+    # The full browser would spend two seconds of CPU time on the window of each test.
+    chromium = shutil.which("chromium-headless-shell")
     assert chromium, "Chromium is missing; run `bash .ci/install --packages`"
     options = ["--disable-gpu", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
     with sync_playwright() as playwright:

@@ -10,9 +10,9 @@ const ZONE: &str = "<i>b</i><script>document.title=1</script>";
 /// Returns the document as Chromium has parsed it.
 fn rendered(server: &Server) -> String {
     let scratch = Scratch::new();
-    Program::new("chromium")
+    Program::new("chromium-headless-shell")
         .home(scratch.path())
-        .arguments(["--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking"])
+        .arguments(["--no-sandbox", "--disable-gpu", "--disable-background-networking"])
         // The browser can reach nothing but the server under test.
         .arguments(["--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"])
         .arguments(["--dump-dom".to_owned(), format!("http://{}/status", watch::address(server))])
