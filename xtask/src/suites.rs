@@ -65,6 +65,9 @@ const HARNESSES: [&str; 4] = [SYSTEM_TESTS, "growth", "load", "next-version"];
 /// The tests of [`quick`] among the others, as a nextest filter.
 const QUICK: &str = "not (binary_id(simulation::integration) - test(/^(smoke|internals)::/))";
 
+/// How many seeds each model runs in the campaign.
+const CAMPAIGN_SEEDS: &str = "8";
+
 /// What [`quick`] does not run.
 const LEFT_OUT: &str = "
 Left out; `cargo xtask test --system` installs Debian packages as root, and runs these too:
@@ -149,10 +152,11 @@ pub fn quick(root: &Path) -> Result<()> {
     outcome
 }
 
-/// Returns a runner for the simulation's seeds that CI leaves out.
+/// Returns a runner for the crates' tests that CI leaves out, and for more seeds of the storage node's models.
 pub fn campaign_seeds(root: &Path) -> Result<Command> {
-    let mut command = nextest(root, &test_build::packages(["simulation"]), cpus())?;
-    command.args(["--ignore-default-filter", "--status-level=pass", "-E", "test(/^campaign::/)"]);
+    let mut command =
+        stage(root, "not (package(cluster-tests) + default()) + package(storage-node)", cpus())?;
+    command.args(["--ignore-default-filter", "--profile=background"]).env("FACTEUR_SEEDS", CAMPAIGN_SEEDS);
     Ok(command)
 }
 
@@ -223,7 +227,11 @@ fn selected(root: &Path, selection: &Selection<'_>) -> Result<()> {
     if selection.tests.is_empty() {
         // Some crates have no tests of their own.
         command.arg("--no-tests=warn");
-    } else {
+    }
+    // The long tests of these two packages take hours, and those of any other a few minutes.
+    let has_campaign =
+        [SYSTEM_TESTS, "simulation"].iter().any(|package| selection.packages.contains(package));
+    if !has_campaign || !selection.tests.is_empty() {
         command.arg("--ignore-default-filter");
     }
     if selection.packages.contains(SYSTEM_TESTS) {

@@ -84,7 +84,7 @@ def promtool(repository: Path, *arguments: str) -> None:
     "file",
     [
         "facteur.rules.test.yaml",
-        "facteur.rules.days.test.yaml",
+        pytest.param("facteur.rules.days.test.yaml", marks=pytest.mark.long),
         "facteur.rules.otlp.test.yaml",
         "facteur.rules.paths.test.yaml",
     ],

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use simulation::{CachingClient, CachingOptions, Deafness, Random};
 
 use crate::sharing_fixture::{ADA, PROXY, TwoUsers, adas};
-use crate::support::PASSWORD;
+use crate::support::{PASSWORD, seed_count};
 
 const ROUNDS: usize = 25;
 
@@ -57,11 +57,9 @@ async fn run(seed: u64, deafness: Option<Deafness>) -> Result<(), String> {
     Ok(())
 }
 
-/// `FACTEUR_SEEDS` runs more than CI does.
 #[tokio::test(start_paused = true)]
 async fn caches_converge() {
-    let seeds = std::env::var("FACTEUR_SEEDS").map_or(6, |seeds| seeds.parse().expect("a number"));
-    for seed in 0..seeds {
+    for seed in 0..seed_count(3) {
         let outcome = run(seed, None).await;
         assert!(outcome.is_ok(), "seed {seed}:\n{}", outcome.err().unwrap_or_default());
     }

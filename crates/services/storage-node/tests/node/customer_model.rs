@@ -30,7 +30,7 @@ use crate::customers::{Site, new_account};
 use crate::delivery::resolve;
 use crate::domains::{configure, domain};
 use crate::filtering::deliver_to;
-use crate::support::{PASSWORD, address, by_address, inbox, mail};
+use crate::support::{PASSWORD, address, by_address, inbox, mail, seed_count};
 
 const DOMAINS: [&str; 3] = ["a.example", "b.example", "c.example"];
 const STEPS: u8 = 250;
@@ -380,7 +380,7 @@ async fn run(seed: u64) -> Model {
 
 #[tokio::test(start_paused = true)]
 async fn no_sequence_of_calls_crosses_a_border() {
-    for seed in 0..8 {
+    for seed in 0..seed_count(3) {
         let model = run(seed).await;
         assert!(model.broken.is_empty(), "seed {seed}:\n{}", model.trace.join("\n"));
         assert!(model.successes > 20, "seed {seed}: {} calls succeeded", model.successes);

@@ -90,3 +90,8 @@ pub(crate) fn leader_of(world: &World, group: GroupId) -> Option<String> {
     };
     world.names().iter().find(leads).cloned()
 }
+
+/// Returns how many seeds a model runs: `FACTEUR_SEEDS`, which the campaign sets, or else `in_ci`.
+pub(crate) fn seed_count(in_ci: u64) -> u64 {
+    std::env::var("FACTEUR_SEEDS").map_or(in_ci, |seeds| seeds.parse().expect("a number"))
+}

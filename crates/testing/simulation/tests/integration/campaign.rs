@@ -35,13 +35,15 @@ seeds! {
     offloading_meets_slot_moves: cluster::check_offloading(Moves::ReplicasAndSlots, "--slots", &[0]);
     offloading_meets_operators: cluster::check_offloading(Moves::Everything, "--operators", &[5]);
     queues_meet_slot_moves: cluster::check_queues(Moves::ReplicasAndSlots, "--slots", &[1]);
+    jmap_meets_slot_moves: cluster::check_jmap(Moves::ReplicasAndSlots, "--slots", 1);
+    jmap_meets_operators: cluster::check_jmap(Moves::Everything, "--operators", 2);
     sites_0_to_3: (0..4).for_each(|seed| cluster::check_sites(seed, false, false));
     finds_change_abandoned_after_promotion: mutations::check_change_abandoned_after_promotion();
     operators_create_no_group_on_a_dead_node: cluster::check_operators([141, 256, 425]);
     operators_move_slots_with_all_their_bodies: cluster::check_operators([251, 350]);
     operators_0_to_5: cluster::check_busy_operators(0..6);
     operators_6_to_11: cluster::check_busy_operators(6..12);
-    splits_3_to_11: cluster::check_splits(3..12);
+    splits_1_to_11: cluster::check_splits(1..12);
     single_machine_10_to_19: seeds::check(10..20);
     single_machine_20_to_29: seeds::check(20..30);
     single_machine_30_to_39: seeds::check(30..40);

@@ -126,22 +126,16 @@ pub(crate) fn check_queues(moves: Moves, option: &str, seeds: &[u64]) {
     }
 }
 
+/// Checks a seed in which JMAP clients race with IMAP while accounts or replicas move.
+pub(crate) fn check_jmap(moves: Moves, option: &str, seed: u64) {
+    let options = ClusterOptions { has_jmap: true, ..ClusterOptions::of_moves(moves, seed) };
+    check_run(&options, &format!("{option} --jmap --seeds 1 --from {seed}"));
+}
+
 #[test]
 fn jmap_clients_race_with_imap() {
-    for (moves, option, seed) in [
-        (Moves::Nothing, "", 0),
-        (Moves::ReplicasAndSlots, "--slots ", 1),
-        (Moves::Everything, "--operators ", 2),
-    ] {
-        let options = ClusterOptions {
-            has_jmap: true,
-            ..match moves {
-                Moves::Nothing => ClusterOptions::of_seed(seed),
-                _ => ClusterOptions::of_moves(moves, seed),
-            }
-        };
-        check_run(&options, &format!("{option}--jmap --seeds 1 --from {seed}"));
-    }
+    let options = ClusterOptions { has_jmap: true, ..ClusterOptions::of_seed(0) };
+    check_run(&options, "--jmap --seeds 1 --from 0");
 }
 
 #[test]
@@ -275,6 +269,6 @@ pub(crate) fn check_splits(seeds: std::ops::Range<u64>) {
 }
 
 #[test]
-fn splits_0_to_2() {
-    check_splits(0..3);
+fn splits_0() {
+    check_splits(0..1);
 }

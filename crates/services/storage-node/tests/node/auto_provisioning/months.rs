@@ -9,6 +9,7 @@ use testkit::source_month::{Step, steps, users_of};
 
 use super::directory::{Directory, Ids, copies_of, recipient};
 use super::*;
+use crate::support::seed_count;
 use crate::teams::targets;
 
 /// Rounds of mail and remedies after which nothing may be deferred.
@@ -151,8 +152,7 @@ impl Site<'_> {
 }
 
 async fn play_months(ids: Ids) {
-    let seeds = std::env::var("FACTEUR_SEEDS").map_or(2, |seeds| seeds.parse().expect("a number"));
-    for seed in 0..seeds {
+    for seed in 0..seed_count(2) {
         let source = Directory::new(ids);
         let world = source.world(if seed == 0 { 3 } else { 1 }).await;
         let router = world.router();

@@ -17,7 +17,7 @@ use crate::customers::{Site, new_account};
 use crate::delivery::resolve;
 use crate::domains::domain;
 use crate::filtering::deliver_to;
-use crate::support::{PASSWORD, address};
+use crate::support::{PASSWORD, address, seed_count};
 use crate::teams::targets;
 
 const DOMAINS: [&str; 2] = ["a.example", "b.example"];
@@ -366,11 +366,15 @@ async fn run(seed: u64) -> (BTreeSet<Broken>, usize, String) {
 
 #[tokio::test(start_paused = true)]
 async fn mail_reaches_exactly_those_it_is_meant_for() {
+    let seeds = seed_count(2);
     let mut passed_on = 0;
-    for seed in 0..8 {
+    for seed in 0..seeds {
         let (broken, count, trace) = run(seed).await;
         assert!(broken.is_empty(), "seed {seed}: {broken:?}\n{trace}");
         passed_on += count;
     }
-    assert!(passed_on > 50, "{passed_on} messages were passed on");
+    assert!(
+        u64::try_from(passed_on).is_ok_and(|count| count > 6 * seeds),
+        "{passed_on} messages were passed on"
+    );
 }

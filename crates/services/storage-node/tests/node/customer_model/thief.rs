@@ -22,7 +22,7 @@ use crate::filtering::{activate, deliver_to, put};
 use crate::forwards::vacation;
 use crate::help_desk::site;
 use crate::sharing_fixture::ImapClient;
-use crate::support::{PASSWORD, by_address, inbox, mail, no_flags, uid};
+use crate::support::{PASSWORD, by_address, inbox, mail, no_flags, seed_count, uid};
 use crate::teams::{ANNA, BEN, OUTSIDE, targets};
 
 const WAYS: [Kind; 9] = [
@@ -166,7 +166,7 @@ async fn theft(seed: u64, ways: &[Kind], secures: bool) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn nothing_leaves_a_secured_account() {
-    for seed in 0..8 {
+    for seed in 0..seed_count(3) {
         let mut random = Random::new(seed);
         let ways = Vec::from_iter(WAYS.into_iter().filter(|_| seed == 0 || random.chance(50)));
         assert!(!theft(seed, &ways, true).await, "seed {seed}: {ways:?}");

@@ -11,13 +11,12 @@ use tokio::time::timeout;
 use super::{Site, text};
 use crate::sharing_fixture::PROXY;
 use crate::slots_fixture::until;
-use crate::support::{DEMO, PASSWORD};
+use crate::support::{DEMO, PASSWORD, seed_count};
 
 /// Unlike in the simulation's runs, the clients never pause, so they meet within each other's calls.
 #[tokio::test(start_paused = true)]
 async fn racing_clients_end_with_the_same_mail() {
-    let seeds = std::env::var("FACTEUR_SEEDS").map_or(3, |seeds| seeds.parse().expect("a number"));
-    for seed in 0..seeds {
+    for seed in 0..seed_count(2) {
         let (site, mut random) = (Site::new(1).await, Random::new(seed));
         site.world.network.slow_down("node-1", Duration::from_millis(5));
         let mut caches = [(); 3].map(|()| JmapCache::new(site.user.0.clone(), random.fork()));

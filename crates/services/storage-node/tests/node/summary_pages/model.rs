@@ -8,7 +8,7 @@ use simulation::{Random, World};
 
 use super::{DAY, NODE, in_inbox, session, stop, world_with};
 use crate::sharing_fixture::ImapClient;
-use crate::support::{mail, name, no_flags};
+use crate::support::{mail, name, no_flags, seed_count};
 
 const ROUNDS: usize = 40;
 const MAILBOXES: [&str; 2] = ["INBOX", "Other"];
@@ -148,8 +148,7 @@ async fn check(client: &mut ImapClient, messages: &[u64], random: &mut Random) {
 
 #[tokio::test(start_paused = true)]
 async fn answers_are_those_of_a_model_without_pages() {
-    let seeds = std::env::var("FACTEUR_SEEDS").map_or(3, |seeds| seeds.parse().expect("a number"));
-    for seed in 0..seeds {
+    for seed in 0..seed_count(2) {
         let (mut world, mut random) = (world_with(seed, []).await, Random::new(seed));
         let (mut model, mut page_hits) = (Model::new(), 0);
         in_inbox(&world).await.ok("CREATE Other").await;
