@@ -53,9 +53,11 @@ impl Provisioner {
             let Ownership { owner, successor } = Box::pin(self.follow_owner(&account, &link)).await?;
             // A proxy of 0.6.0 would not ask who has the address instead.
             let must_defer = successor.is_some() && !self.store.keeps_source_findings();
+            // Before feature level 17, an account does not record that its owner has left.
+            let knows_leavers = self.store.keeps_source_findings() || !self.has_sources();
             let takes_mail = match owner {
                 Owner::Present(_) => true,
-                Owner::Unknown if link.missing_since().is_none() => true,
+                Owner::Unknown if link.missing_since().is_none() && knows_leavers => true,
                 Owner::Missing | Owner::Gone | Owner::Unknown => self.outlives_owner(&account, &link).await?,
             };
             if must_defer || !takes_mail {

@@ -400,6 +400,8 @@ async fn alias_stays_and_a_leavers_mail_is_refused_before_the_upgrade_is_finaliz
         for to in [SALES, JOHN] {
             assert_eq!(recipient(&router, to).await, anna, "{to}");
         }
+        *source.is_unreachable.lock() = true;
+        assert_eq!([mail_for(&router, ED).await, mail_for(&router, JOHN).await], [DEFERRED; 2]);
     };
     world.with_maintenance(Box::pin(work)).await;
 }
