@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use mailstore::address::Address;
 use mailstore::source_key::SourceId;
+use mailstore::subaddress::Delimiters;
 use opentelemetry::metrics::Meter;
 use parking_lot::Mutex;
 use sasl::{IdSearch, IdentityQuery, Secret};
@@ -39,6 +40,8 @@ pub struct SourceLimits {
     pub outage_ttl: Duration,
     /// Maximum number of cached results.
     pub cache_entries_max: NonZeroUsize,
+    /// The delimiters of subaddresses, whose cached absence is used while the source is failing.
+    pub delimiters: Delimiters,
 }
 
 /// A source with its limits, cache and metrics.
@@ -150,11 +153,13 @@ impl SourceClient {
     }
 
     /// Returns the result that stands in for a failing source. An outdated "no such user" is no reason to refuse mail, or to give it
-    /// to a catch-all.
+    /// to a catch-all. For a subaddress it does neither, because the caller goes on to the shorter user.
     fn last_result(&self, query: &IdentityQuery) -> Option<LookupResult> {
+        let is_subaddress =
+            self.options.delimiters.splits(query.name.local_part()).iter().any(|(user, _)| !user.is_empty());
         match self.cache.get(query, self.options.outage_ttl)? {
             Some(entry) => Some(Some(Arc::new(Entry { is_stale: true, ..Entry::clone(&entry) }))),
-            None if query.is_for_mail() => None,
+            None if query.is_for_mail() && !is_subaddress => None,
             None => Some(None),
         }
     }
@@ -356,13 +361,17 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn outdated_absence_refuses_no_mail_during_outage() {
-        let script = Script::default();
-        script.then(Act::Unknown).then(Act::Fail);
-        let (line, mail) = (line(&script), IdentityQuery::for_mail(imap("a@example.org").name));
-        assert!(found(&line, &mail).await.expect("an answer").is_none());
-        tokio::time::advance(options().mail_ttl).await;
-        assert!(found(&line, &mail).await.is_err());
+    async fn outdated_absence_counts_only_for_a_subaddress_during_outage() {
+        for (name, counts) in
+            [("a@example.org", false), ("+a@example.org", false), ("a+news@example.org", true)]
+        {
+            let script = Script::default();
+            script.then(Act::Unknown).then(Act::Fail);
+            let (line, mail) = (line(&script), IdentityQuery::for_mail(imap(name).name));
+            assert!(found(&line, &mail).await.expect("an answer").is_none());
+            tokio::time::advance(options().mail_ttl).await;
+            assert_eq!(found(&line, &mail).await.is_ok(), counts, "{name}");
+        }
     }
 
     /// Only a few requests wait, and only up to the timeout.

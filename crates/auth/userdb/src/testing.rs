@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use mailstore::address::Address;
 use mailstore::source_key::SourceId;
+use mailstore::subaddress::Delimiters;
 use parking_lot::Mutex;
 use sasl::{IdSearch, IdentityQuery, Secret};
 
@@ -39,6 +40,7 @@ pub(crate) fn options() -> SourceLimits {
         mail_ttl: Duration::from_secs(60),
         outage_ttl: Duration::from_secs(3600),
         cache_entries_max: std::num::NonZeroUsize::new(100).expect("not zero"),
+        delimiters: Delimiters::default(),
     }
 }
 

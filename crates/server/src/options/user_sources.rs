@@ -8,6 +8,7 @@ use settings::{Settings, UserSource};
 use tls::{Clock, MailClient};
 use userdb::{LdapLogin, LdapOptions, Pattern, SourceLimits, SourceOptions, SqlOptions, Statement};
 
+use super::lmtp::subaddresses;
 use super::logins::default_domain;
 use super::read_secret;
 
@@ -45,6 +46,7 @@ pub fn lookup_limits(settings: &Settings) -> SourceLimits {
         mail_ttl: identity.mail_ttl,
         outage_ttl: identity.outage_ttl,
         cache_entries_max: NonZeroUsize::new(count(identity.cache_entries_max)).unwrap_or(NonZeroUsize::MIN),
+        delimiters: subaddresses(settings),
     }
 }
 
