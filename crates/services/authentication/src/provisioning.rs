@@ -250,12 +250,14 @@ impl Provisioner {
         account: &Account,
         profile: &UserProfile,
     ) -> Result<Address, StoreError> {
-        if has_address(account, &profile.address) {
+        if profile.is_stale || has_address(account, &profile.address) {
             return Ok(account.address.clone());
         }
         let router = self.store.router()?;
         Box::pin(router.confirm_alias(&profile.address)).await?;
-        if router.account_of_address(&profile.address).await?.is_some_and(|holder| holder != account.id) {
+        if router.account_of_address(&profile.address).await?.is_some_and(|holder| holder != account.id)
+            || !Box::pin(self.has_left_address(account)).await
+        {
             return Ok(account.address.clone());
         }
         let address =
@@ -264,6 +266,17 @@ impl Provisioner {
             router.alias_add(&AccountSelector::Id(account.id), account.address.clone()).await?;
         }
         Ok(address)
+    }
+
+    /// Returns whether the source confirms now that an account's owner has another main address. A cached entry may be older than the
+    /// account's last rename.
+    async fn has_left_address(&self, account: &Account) -> bool {
+        let query =
+            IdentityQuery { bypasses_cache: true, ..IdentityQuery::for_mail(account.address.clone()) };
+        let Ok(known) = self.ask_sources(&query, Some(account)).await else { return false };
+        let Some(user) = known.and_then(|known| known.profile) else { return true };
+        let has_stayed = user.is_tied_to(account) && has_address(account, &user.address);
+        !user.is_stale && !has_stayed
     }
 
     /// Ties a locally led account without a password to the user who has its address, and copies their quota and findings.

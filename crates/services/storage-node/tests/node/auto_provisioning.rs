@@ -423,6 +423,29 @@ async fn account_follows_its_user_and_not_its_address() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn cached_entry_does_not_rename_an_account_back() {
+    let source = Arc::new(FakeSource::default());
+    source.add_john(0);
+    let world = world(1, &source).await;
+    let router = world.router();
+    let work = async {
+        assert_eq!(mail_for(&router, JOHN).await, Ok(()));
+        let before = source.users.lock()[JOHN].clone();
+        *source.users.lock() =
+            [(RENAMED, UserProfile { address: address(RENAMED), ..before.clone() })].into();
+        assert_eq!(mail_for(&router, RENAMED).await, Ok(()));
+        for is_stale in [false, true] {
+            source.cached.lock().insert(JOHN, UserProfile { is_stale, ..before.clone() });
+            assert_eq!(mail_for(&router, JOHN).await, Ok(()));
+            let info = router.account_show(&by_address(RENAMED)).await.expect("the account");
+            assert_eq!(info.account.address, address(RENAMED), "{is_stale}");
+        }
+        assert!(router.account_show(&by_address(JOHN)).await.is_err());
+    };
+    world.with_maintenance(Box::pin(work)).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn guesses_count_for_the_account_under_all_its_names() {
     let source = Arc::new(FakeSource::default());
     let world = world(1, &source).await;
