@@ -10,9 +10,12 @@ use accounts::AccountRouter;
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::command::{Command, Subject};
-use mailstore::outgoing::{Expansion, Outgoing, OutgoingCommand, OutgoingMail, OutgoingRecipient, Route};
+use mailstore::outgoing::{
+    DsnNotify, Expansion, Outgoing, OutgoingCommand, OutgoingMail, OutgoingRecipient, Route,
+};
 use mailstore::ports::{
-    Delivery, DeliveryEnvelope, DeliveryOutcome, MessageKey, Overlap, Recipient, RecipientRefusal,
+    AccountSelector, Administration, Delivery, DeliveryEnvelope, DeliveryOutcome, MessageKey, Overlap,
+    Recipient, RecipientRefusal,
 };
 use mailstore::time::Timestamp;
 use mailstore::{Rejection, StoreError};
@@ -60,7 +63,7 @@ impl Outbox {
         }
         let mut targets = std::mem::take(&mut outgoing.mail.recipients);
         let unbound = targets.iter().filter(|target| target.account.is_none());
-        let unbound: BTreeSet<_> = unbound.map(|target| target.address.clone()).collect();
+        let mut changed: BTreeSet<_> = unbound.map(|target| target.address.clone()).collect();
         let resolved = join_all(targets.iter_mut().map(|target| resolve(router, target))).await;
         let mut external = Vec::new();
         let mut local = Vec::new();
@@ -89,10 +92,13 @@ impl Outbox {
             join_all(others.map(|group| self.store.replication().is_on_standby(group))).await;
             results.extend(targets.into_iter().zip(outcomes));
         }
+        if outgoing.mail.is_of_team() {
+            changed.extend(Box::pin(silence_absent(router, &mut results)).await);
+        }
         let bound = results.extract_if(.., |(target, result)| {
             matches!(result, RecipientResult::Deferred(_))
                 && target.account.is_some()
-                && unbound.contains(&target.address)
+                && changed.contains(&target.address)
         });
         let recipients: Vec<_> = bound.map(|(target, _)| target).collect();
         if !recipients.is_empty() {
@@ -232,6 +238,32 @@ async fn resolve(
     target.account = Some(recipient.account);
     let accepted = router.check_account(recipient.account).await?;
     Ok(accepted.map(|accepted| Recipient { passes_on: accepted.passes_on, ..recipient }))
+}
+
+/// A team address skips its leavers silently. Once another target has the message, this spares the sender the bounce for a user whose
+/// absence was unclear when it arrived. Returns the addresses of the targets that it has changed.
+async fn silence_absent(
+    router: &AccountRouter,
+    results: &mut [(OutgoingRecipient, RecipientResult)],
+) -> Vec<String> {
+    let mut silenced = Vec::new();
+    if !results.iter().any(|(_, result)| matches!(result, RecipientResult::Accepted { .. })) {
+        return silenced;
+    }
+    for (target, result) in results {
+        let is_absent = match (&*result, target.account) {
+            (RecipientResult::Deferred(refusal), Some(_)) => *refusal == Refusal::local(UNCONFIRMED),
+            (RecipientResult::Refused(refusal), Some(account)) if *refusal == Refusal::local("5.1.1") => {
+                router.account_show(&AccountSelector::Id(account)).await.is_ok_and(|info| info.is_from_source)
+            }
+            _ => false,
+        };
+        if is_absent && target.reports.is_none() {
+            target.reports = Some(DsnNotify::NONE);
+            silenced.push(target.address.clone());
+        }
+    }
+    silenced
 }
 
 fn deferred() -> RecipientResult {

@@ -147,6 +147,30 @@ async fn new_address_loses_no_team_copy_and_no_alias() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn leavers_copy_from_an_outage_bounces_only_if_no_other_target_has_the_message() {
+    let source = Directory::new(Ids::Searchable);
+    source.publish([person(1, ANNA, &[]), person(2, ED, &[])]);
+    let mut office = Office::with(|machine| {
+        machine.identities = Arc::clone(&source) as _;
+        let outgoing = &mut machine.options.node.outgoing;
+        (outgoing.pause_min, outgoing.pause_max) = (MINUTE, MINUTE);
+    })
+    .await;
+    office.team(INFO, &[ANNA, ED]).await.expect("a team");
+    office.team(SALES, &[ED]).await.expect("a team");
+    source.publish([person(1, ANNA, &[])]);
+    assert_eq!(office.served(mail_for(&office.router, ED)).await, REFUSED);
+    for (id, team, bounces) in [("A", INFO, 0), ("B", SALES, 1)] {
+        *source.is_unreachable.lock() = true;
+        office.send(id, &[team]).await;
+        *source.is_unreachable.lock() = false;
+        office.wait(2 * MINUTE).await;
+        assert_eq!(office.sent().len(), bounces, "{team}");
+    }
+    assert_eq!(office.stored(&[ANNA, ED]).await, [1, 0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn account_of_a_leaver_takes_mail_only_for_members_or_a_later_forward_by_staff() {
     for (ids, absent) in [(Ids::Searchable, REFUSED), (Ids::None, DEFERRED)] {
         let source = Directory::new(ids);
