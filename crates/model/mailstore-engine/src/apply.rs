@@ -43,6 +43,7 @@ pub(crate) mod requests;
 mod retention;
 mod rights;
 mod script;
+mod series;
 mod slot_copy;
 mod special_names;
 mod store;

@@ -18,11 +18,12 @@ use mailstore::ids::MailboxId;
 use mailstore::limits::{SHORT_MESSAGE_BYTES_MAX, WRITING_ALLOWANCE};
 use mailstore::mailbox::SpecialUse;
 use mailstore::message::EmailId;
-use mailstore::policy::{EntryPolicy, Guard};
+use mailstore::policy::EntryPolicy;
 use mailstore::reply::Reply;
 use mailstore::webhook::WebhookCommand;
 
 use super::Abort;
+use super::series::without_guard;
 use super::webhook::report;
 use super::workspace::Workspace;
 use crate::read;
@@ -43,7 +44,7 @@ pub(super) fn run(
     if !command.edits.fit_one_entry() {
         return Err(Rejection::TooManyMessages.into());
     }
-    let policy = policy.map(|policy| EntryPolicy { guard: Guard::default(), ..policy.clone() });
+    let policy = policy.map(without_guard);
     let mut steps = Steps::begin(work, command, policy.as_ref());
     if let Some(mail) = &command.outgoing {
         // The edits are those of the Email that is sent. Of two calls that send and destroy it, only the first finds it.

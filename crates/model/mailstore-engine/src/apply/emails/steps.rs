@@ -1,5 +1,4 @@
-//! Runs commands in sequence within one entry. A command reads only stored rows, so each gets a workspace of its own, on top of the
-//! rows of those before it.
+//! The IMAP commands of an edit of Emails, with the rights and the IMAPSIEVE context of who edits.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,21 +18,20 @@ use mailstore::rights::Rights;
 use mailstore::uid_set::UidSet;
 
 use super::plan::{Action, Plan};
+use crate::apply::Abort;
 use crate::apply::imapsieve_event::Trigger;
-use crate::apply::workspace::{Effects, Workspace};
-use crate::apply::{Abort, run_with_policy};
-use crate::layout::key;
+use crate::apply::series::Series;
+use crate::apply::workspace::Workspace;
 use crate::read;
-use crate::rows::{Overlay, ReadRows, Rows};
+use crate::rows::Rows;
 
 /// The commands that have run so far.
 pub(super) struct Steps<'a> {
-    rows: Overlay<'a>,
+    series: Series<'a>,
     command: &'a EditCommand,
     policy: Option<&'a EntryPolicy>,
     /// How far the following commands of this attempt may overdraw the quota.
     pub(super) allowance: Option<QuotaUsage>,
-    effects: Vec<Effects>,
     relocations: Vec<Relocation>,
 }
 
@@ -43,31 +41,21 @@ impl<'a> Steps<'a> {
         command: &'a EditCommand,
         policy: Option<&'a EntryPolicy>,
     ) -> Self {
-        let mut steps = Self::on(work.stored(), command, policy);
-        // They already have the index and the time of the entry.
-        steps.rows.put(key::COUNTERS.to_vec(), work.counters.encode());
-        steps
+        Self::on(Series::begin(work), command, policy)
     }
 
-    fn on(rows: &'a dyn ReadRows, command: &'a EditCommand, policy: Option<&'a EntryPolicy>) -> Self {
-        Self {
-            rows: Overlay::on(rows),
-            command,
-            policy,
-            allowance: None,
-            effects: Vec::new(),
-            relocations: Vec::new(),
-        }
+    fn on(series: Series<'a>, command: &'a EditCommand, policy: Option<&'a EntryPolicy>) -> Self {
+        Self { series, command, policy, allowance: None, relocations: Vec::new() }
     }
 
     /// Hands the results to the workspace of the entry.
     pub(super) fn finish(self, work: &mut Workspace<'_>) -> Result<Vec<Relocation>, TableError> {
-        work.absorb(self.rows.writes, self.effects)?;
+        self.series.finish(work)?;
         Ok(self.relocations)
     }
 
     pub(super) fn rows(&self) -> &dyn Rows {
-        &self.rows
+        self.series.rows()
     }
 
     /// Runs further commands, none of which has an effect if one is rejected.
@@ -75,16 +63,15 @@ impl<'a> Steps<'a> {
         &mut self,
         commands: impl FnOnce(&mut Steps<'_>) -> Result<(), Abort>,
     ) -> Result<Result<(), Rejection>, TableError> {
-        let mut attempt = Steps::on(&self.rows, self.command, self.policy);
+        let mut attempt = Steps::on(self.series.branch(), self.command, self.policy);
         match commands(&mut attempt) {
             Ok(()) => {}
             Err(Abort::Rejected(rejection)) => return Ok(Err(rejection)),
             Err(Abort::Failed(error)) => return Err(error),
         }
-        let Steps { rows, effects, relocations, .. } = attempt;
-        let writes = rows.writes;
-        self.rows.writes.extend(writes);
-        self.effects.extend(effects);
+        let Steps { series, relocations, .. } = attempt;
+        let results = series.into_results();
+        self.series.merge(results);
         self.relocations.extend(relocations);
         Ok(Ok(()))
     }
@@ -118,7 +105,7 @@ impl<'a> Steps<'a> {
     /// Returns a mailbox that can receive messages.
     pub(super) fn target(&self, id: MailboxId) -> Result<Mailbox, Abort> {
         self.require(id, Rights::INSERT)?;
-        let mailbox = read::mailbox(&self.rows, &MailboxRef::Id(id))?;
+        let mailbox = read::mailbox(self.rows(), &MailboxRef::Id(id))?;
         Ok(mailbox.filter(|mailbox| !mailbox.is_virtual).ok_or(Rejection::NoSuchMailbox)?)
     }
 
@@ -137,14 +124,11 @@ impl<'a> Steps<'a> {
         if changed.is_some() && (context.has_site_script || context.user.is_some()) {
             command = Command::ImapSieveEvent(ImapSieveCommand::Trigger(context, Box::new(command)));
         }
-        let mut work = Workspace::load(&self.rows)?.ok_or(Rejection::NoSuchAccount)?;
-        work.trigger = Trigger::of(&command);
-        work.allowance = self.allowance;
-        let reply = run_with_policy(&mut work, command.without_context(), self.policy)?;
-        self.effects.push(work.take_effects());
-        let changes = work.finish();
-        changes.write(&mut self.rows)?;
-        Ok(reply)
+        let allowance = self.allowance;
+        self.series.run(command.without_context(), self.policy, |work| {
+            work.trigger = Trigger::of(&command);
+            work.allowance = allowance;
+        })
     }
 
     fn act(&mut self, action: &Action, mailbox: MailboxId, uids: UidSet) -> Result<(), Abort> {
