@@ -46,6 +46,7 @@ impl Mail for Router {
         if matches!(command, Command::Message(MessageCommand::StoreBatch { .. }))
             && self.known_feature_level() < FeatureLevel::STORE_BATCHES
         {
+            tracing::debug!(account = %caller.owner, "declined a batch of STOREs, because the upgrade is not finalized");
             return Ok(Reply::StoredBatch(Vec::new()));
         }
         let command = &command;

@@ -40,7 +40,12 @@ impl ReadAhead {
         lines: Option<u32>,
         connection: &mut Connection,
     ) -> Result<Content, StoreError> {
-        if connection.waited().saturating_sub(self.waited) > CLIENT_WAIT_MAX {
+        let waited = connection.waited().saturating_sub(self.waited);
+        if waited > CLIENT_WAIT_MAX && !self.beginnings.is_empty() {
+            tracing::debug!(
+                ?waited,
+                "the client is slow; authorising its pipelined RETR and TOP commands again"
+            );
             self.beginnings.clear();
         }
         if self.beginnings.is_empty() {

@@ -102,7 +102,18 @@ impl SharedReads {
 
     /// Moves on to the next command, and returns whether it belongs to the run.
     pub(in crate::commands) fn advance(&mut self) -> bool {
-        self.following.pop_front().is_some() && self.answered_at.elapsed() < AGE_MAX
+        if self.following.pop_front().is_none() {
+            return false;
+        }
+        let age = self.answered_at.elapsed();
+        if age >= AGE_MAX {
+            tracing::debug!(
+                ?age,
+                "the read for pipelined FETCH commands is too old; authorising the rest again"
+            );
+            return false;
+        }
+        true
     }
 
     /// Returns all that the current command needs, if it is here.

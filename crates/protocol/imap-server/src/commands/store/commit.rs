@@ -135,7 +135,8 @@ async fn submit_batch(
 ) -> Result<Vec<Result<Stored, StoreError>>, Failure> {
     let count = stores.len();
     let mailbox = connection.selected()?.mailbox;
-    Ok(match submit(connection, MessageCommand::StoreBatch { mailbox, stores }).await? {
+    let batch = MessageCommand::StoreBatch { mailbox, stores };
+    let results: Vec<Result<Stored, StoreError>> = match submit(connection, batch).await? {
         Ok(Reply::StoredBatch(results)) => results.into_iter().map(Ok).collect(),
         Ok(_) => return Err(unexpected_reply()),
         Err(StoreError::Rejected(rejection)) if rejection != Rejection::OutcomeUnknown => {
@@ -143,7 +144,17 @@ async fn submit_batch(
         }
         // The entry may yet be applied. If one of its commands succeeded in a second attempt, it could then undo a later one.
         Err(error) => vec![Err(error); count],
-    })
+    };
+    let answered = results.len();
+    if answered < count {
+        tracing::debug!(
+            mailbox = mailbox.0,
+            count,
+            answered,
+            "a batch of STOREs ended early; submitting the rest again"
+        );
+    }
+    Ok(results)
 }
 
 async fn submit(
