@@ -9,10 +9,10 @@ use super::imapsieve_event::Trigger;
 use super::keywords::KeywordUsage;
 use super::pacing::{self, Pacing};
 use super::webhook::journal::Journal;
-use crate::layout::changed_blocks::ChangedBlocks;
 use crate::layout::fixed::FixedBlock;
 use crate::layout::hot::HotBlock;
 use crate::layout::key::{self, KeyRange};
+use crate::layout::latest_changes::LatestChanges;
 use crate::layout::row::{Counters, MailboxRow, NameRow, Profile};
 use crate::rows::{ReadRows, Rows, RowsError, Writes};
 use mailstore::account::{AccountState, QuotaLimits, QuotaUsage};
@@ -461,7 +461,7 @@ impl<'a> Workspace<'a> {
         if !self.keeps_scan_hints || counters.mailboxes < HINTED_MAILBOXES_MIN || !self.names.is_empty() {
             counters.changed_mailboxes = None;
         } else if self.is_of_messages {
-            let list = counters.changed_mailboxes.get_or_insert(ChangedBlocks::starting_at(counters.modseq));
+            let list = counters.changed_mailboxes.get_or_insert(LatestChanges::starting_at(counters.modseq));
             changed.for_each(|(id, slot)| list.record(id.0, slot.value.mailbox.highest_modseq));
         } else if counters.modseq != self.stored_modseq || changed.peek().is_some() {
             counters.changed_mailboxes = None;
@@ -487,7 +487,7 @@ impl<'a> Workspace<'a> {
                 continue;
             }
             let changed =
-                row.changed_blocks.get_or_insert(ChangedBlocks::starting_at(row.mailbox.highest_modseq));
+                row.changed_blocks.get_or_insert(LatestChanges::starting_at(row.mailbox.highest_modseq));
             for ((_, number), block) in self.hot.range((*id, 0)..=(*id, u32::MAX)) {
                 if block.changed {
                     changed.record(*number, block.value.highest());

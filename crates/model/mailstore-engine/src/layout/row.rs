@@ -5,8 +5,8 @@ use mailstore::support::Safeguards;
 use prost::Message;
 use proto_convert::messages;
 
-use super::changed_blocks::ChangedBlocks;
 use super::import::ImportReservations;
+use super::latest_changes::LatestChanges;
 use super::pace::Pace;
 use mailstore::account::{Account, AccountState, Credentials, QuotaLimits, QuotaUsage, Restoration};
 use mailstore::address::{Address, AddressRecord};
@@ -138,7 +138,7 @@ pub(crate) struct Counters {
     /// An upper bound on the number of retained deleted mailboxes, if one is known.
     pub(crate) deleted_mailboxes: Option<u32>,
     /// The last changed mailboxes, if there are many. Only messages have changed since the list's floor.
-    pub(crate) changed_mailboxes: Option<ChangedBlocks>,
+    pub(crate) changed_mailboxes: Option<LatestChanges>,
 }
 
 impl Counters {
@@ -229,7 +229,7 @@ pub(crate) struct MailboxRow {
     pub(crate) imports: ImportReservations,
     pub(crate) uid_pace: Option<Pace>,
     /// Only large mailboxes have it.
-    pub(crate) changed_blocks: Option<ChangedBlocks>,
+    pub(crate) changed_blocks: Option<LatestChanges>,
 }
 
 impl MailboxRow {

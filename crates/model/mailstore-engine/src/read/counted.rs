@@ -9,8 +9,8 @@ use mailstore::uid_set::UidSet;
 
 use super::ReadError;
 use super::changes::{mailbox_row, scan};
-use crate::layout::changed_blocks::ChangedBlocks;
 use crate::layout::hot::HotBlock;
+use crate::layout::latest_changes::LatestChanges;
 use crate::layout::{block, key};
 use crate::rows::ReadRows;
 
@@ -55,7 +55,7 @@ pub fn counted_states(
     let count = flag.count(&row.mailbox) as usize;
     let is_match = |state: &MessageState| flag.holds(state.flags);
     let mut states = Vec::new();
-    for block in row.changed_blocks.into_iter().flat_map(ChangedBlocks::newest_first) {
+    for block in row.changed_blocks.into_iter().flat_map(LatestChanges::newest_first) {
         if states.len() < count
             && let Some(value) = rows.get(&key::hot(id, block))?
         {
