@@ -43,7 +43,7 @@ async fn flags_become(client: &mut ImapClient, expected: &[&str]) {
 }
 
 /// Sets the script for a mailbox, or the default for mailboxes without their own.
-async fn set_script(client: &mut ImapClient, mailbox: &str, script: &str) {
+pub(crate) async fn set_script(client: &mut ImapClient, mailbox: &str, script: &str) {
     let set_script = format!("SETMETADATA \"{mailbox}\" ({IMAPSIEVE_SCRIPT_ENTRY} \"{script}\")");
     client.ok(&set_script).await;
 }

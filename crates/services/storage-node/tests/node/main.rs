@@ -47,6 +47,7 @@ mod older_copies;
 mod outgoing;
 mod pacing;
 mod passthrough;
+mod pipelined_stores;
 mod portal;
 mod queue;
 mod queue_scan;

@@ -92,7 +92,8 @@ fn health(world: &World) -> WebhookHealth {
     world.first_running().node.webhooks().health().expect("a receiver")
 }
 
-async fn entries(world: &World) -> u64 {
+/// Counts the log entries of all groups.
+pub(crate) async fn entries(world: &World) -> u64 {
     let status = world.router().status().await.expect("a status");
     status.iter().flat_map(|node| &node.groups).map(|group| group.last_log_index).sum()
 }
