@@ -65,6 +65,7 @@ def test_stopped_cluster_serves_once_its_last_node_is_back(
         check_delivery(cluster, 3, "afterwards")
 
 
+@pytest.mark.long
 def test_dead_node_holds_the_level_back_until_it_is_declared_lost(
     facteur: Path, root: Path, expected: dict[str, Any]
 ) -> None:

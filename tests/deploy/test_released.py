@@ -63,10 +63,18 @@ LEVELS = {
     "ddd9cac0": 15,
     "5fb263c2": 16,
 }
-JMAP_RELEASES = [release for release, level in LEVELS.items() if level >= 12]
-SUPPORT_RELEASES = [release for release, level in LEVELS.items() if level >= 13]
-SCHEDULING_RELEASES = [release for release, level in LEVELS.items() if level >= 14]
-PAGING_RELEASES = [release for release, level in LEVELS.items() if level >= 15]
+
+
+def releases_from(oldest_level: int) -> list[Any]:
+    """The releases with at least this feature level. CI takes only the last one."""
+    names = [release for release, level in LEVELS.items() if level >= oldest_level]
+    return [*(pytest.param(name, marks=pytest.mark.long) for name in names[:-1]), names[-1]]
+
+
+JMAP_RELEASES = releases_from(12)
+SUPPORT_RELEASES = releases_from(13)
+SCHEDULING_RELEASES = releases_from(14)
+PAGING_RELEASES = releases_from(15)
 
 
 def free_port() -> int:
@@ -385,7 +393,7 @@ def test_data_directory_opens_unchanged(facteur: Path, archive: str, has_tables:
         check_mail(server.port, json.loads((tmp_path / "old.json").read_text()))
 
 
-@pytest.mark.parametrize("state", ["as it is", "finalized, without tables"])
+@pytest.mark.parametrize("state", ["as it is", pytest.param("finalized, without tables", marks=pytest.mark.long)])
 def test_site_opens_unchanged(facteur: Path, site: tuple[Path, dict[str, Any]], state: str) -> None:
     root, expected = site
     if state != "as it is":
@@ -406,6 +414,7 @@ def test_site_opens_unchanged(facteur: Path, site: tuple[Path, dict[str, Any]], 
         server.run("backup", "verify")
 
 
+@pytest.mark.parametrize("release", ["ed42646", *releases_from(7)])
 def test_backup_restores_into_a_new_cluster(facteur: Path, release: str, site: tuple[Path, dict[str, Any]]) -> None:
     root, expected = site
     settings = {"backup.destination": root / "backup", "backup.key_file": root / "backup.key"}

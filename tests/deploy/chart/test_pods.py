@@ -73,6 +73,7 @@ def add_account(cluster: Cluster) -> None:
     cluster.execute("mail-facteur-storage-1", *command, stdin=f"{PASSWORD}\n")
 
 
+@pytest.mark.long
 def test_cluster_loses_no_mail_when_pods_are_replaced(
     cluster: Cluster, podman: Podman, chosen_image: Values, tmp_path: Path
 ) -> None:

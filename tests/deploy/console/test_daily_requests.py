@@ -3,6 +3,7 @@
 import re
 from urllib.parse import parse_qs, urlsplit
 
+import pytest
 from playwright.sync_api import Route, expect
 
 from .server import Server
@@ -17,6 +18,7 @@ def fill_trash(server: Server, address: str) -> None:
             imap.append(folder, "", "", b"Subject: large\r\n\r\nText\r\n")
 
 
+@pytest.mark.long
 def test_trash_is_cleared_with_its_subfolders(visitor: Visitor, server: Server, anna: str, domain: str) -> None:
     """Case 317."""
     fill_trash(server, anna)
@@ -43,6 +45,7 @@ def test_owner_empties_trash_and_nothing_else(visitor: Visitor, server: Server, 
     assert server.messages(anna) == 4
 
 
+@pytest.mark.long
 def test_name_is_found_among_many_domains(visitor: Visitor, server: Server, domain: str) -> None:
     """Case 318."""
     empty = [server.call("POST", "/domains", {"name": f"a{number}.{domain}"})["name"] for number in range(31)]

@@ -90,6 +90,7 @@ def test_shared_accounts_are_managed(admin: Visitor, server: Server, domain: str
     assert members("info") == [anna]
 
 
+@pytest.mark.long
 def test_large_domain_is_shown_and_cleaned_by_pages(admin: Visitor, server: Server, domain: str) -> None:
     # One more than a page of a removal. A ready hash saves the time of hashing.
     addresses = [f"user{number}@{domain}" for number in range(101)]
@@ -123,6 +124,7 @@ def test_large_domain_is_shown_and_cleaned_by_pages(admin: Visitor, server: Serv
     assert server.call("GET", f"/domains/{domain}/usage")["messages"] == 102
 
 
+@pytest.mark.long
 def test_accounts_are_sorted_ranked_and_found_by_their_beginning(admin: Visitor, server: Server, domain: str) -> None:
     zoe, anne, ann, ben = (server.add_account(f"{name}@{domain}") for name in ("zoe", "anne", "ann", "ben"))
     server.deliver(zoe, zoe, ben)
@@ -153,6 +155,7 @@ def test_export_has_every_page_and_no_formula(admin: Visitor, server: Server, do
     assert rows == [(f"'{addresses[0]}", "0"), (f"'{addresses[1]}", "0"), (addresses[2], "0")]
 
 
+@pytest.mark.long
 def test_new_customer_needs_no_shell(visitor: Visitor, server: Server) -> None:
     visitor.log_in_staff(server.site_token)
     visitor.follow("Domains")

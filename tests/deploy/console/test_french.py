@@ -26,6 +26,7 @@ def desk(visitor: Visitor, server: Server, domain: str) -> Visitor:
     return visitor
 
 
+@pytest.mark.long
 def test_stolen_account_is_found_and_secured(desk: Visitor, server: Server) -> None:
     luc = "luc.bernard@brasserie.example"
     server.deliver(luc)
@@ -70,6 +71,7 @@ def test_full_account_gets_space_and_deleted_mail_returns(desk: Visitor, server:
     assert server.messages(anne) > before
 
 
+@pytest.mark.long
 def test_errors_are_french_and_fit_a_phone(visitor: Visitor, server: Server, anna: str) -> None:
     visitor.page.set_viewport_size({"width": 360, "height": 800})
     visitor.log_in_user(anna, "faux")
@@ -84,6 +86,7 @@ def test_errors_are_french_and_fit_a_phone(visitor: Visitor, server: Server, ann
     visitor.audit_tabs()
 
 
+@pytest.mark.long
 def test_notice_of_a_new_app_password_is_in_french_and_names_the_provider(
     visitor: Visitor, server: Server, anna: str
 ) -> None:

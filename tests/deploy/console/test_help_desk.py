@@ -101,6 +101,7 @@ def test_only_pop3_and_sending_can_be_switched(desk: Visitor, server: Server, an
     assert [name for name, is_on in protocols.items() if not is_on] == ["submission"]
 
 
+@pytest.mark.long
 def test_clutter_is_counted_removed_and_restored(desk: Visitor, server: Server, anna: str) -> None:
     messages = [("Trash", "", "a"), ("Junk", "", "b"), ("INBOX", r"\Deleted", "c"), *[("INBOX", "", "twin")] * 2]
     with server.imap(anna) as imap:

@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+import pytest
 import requests
 
 from .server import running
@@ -10,6 +11,7 @@ FIRST = "web12p1:{PLAIN}the same password::::::user=anna@example.org"
 SECOND = "web13p1:{PLAIN}the same password::::::user=anna@example.org"
 
 
+@pytest.mark.long
 def test_ticket_follows_the_line_that_it_was_issued_for(facteur: Path, tmp_path: Path) -> None:
     users = tmp_path / "users"
 

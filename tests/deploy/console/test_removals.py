@@ -3,6 +3,7 @@
 import subprocess
 from typing import Any
 
+import pytest
 from playwright.sync_api import Route, expect
 
 from .server import PASSWORD, Server
@@ -49,6 +50,7 @@ def test_editing_the_selection_withdraws_its_preview(visitor: Visitor, server: S
     visitor.sees("Remove 1 message")
 
 
+@pytest.mark.long
 def test_outcome_names_the_mail_of_unlisted_senders(visitor: Visitor, server: Server, domain: str, anna: str) -> None:
     store(server, anna, [("INBOX", f"{number}@evil.example", domain) for number in range(502)])
     visitor.log_in_staff(server.site_token, "/remove-mail")
@@ -146,6 +148,7 @@ def test_emptying_trash_takes_every_trash_and_leaves_a_new_message(visitor: Visi
     assert server.messages(anna) == 1
 
 
+@pytest.mark.long
 def test_emptying_trash_leaves_a_folder_that_arrives_later(visitor: Visitor, server: Server, anna: str) -> None:
     with server.imap(anna) as imap:
         for folder in ("Trash/Old", "Trash/Rescued", "Project"):
@@ -163,6 +166,7 @@ def test_emptying_trash_leaves_a_folder_that_arrives_later(visitor: Visitor, ser
     assert {folder["name"] for folder in folders if folder["messages"]} == {"Rescued", "Trash/Project"}
 
 
+@pytest.mark.long
 def test_emptying_trash_covers_more_folders_than_a_count_lists(visitor: Visitor, server: Server, anna: str) -> None:
     folders = [f"Trash/{number}" for number in range(52)]
     with server.imap(anna) as imap:

@@ -12,7 +12,7 @@ from .visitor import Visitor
 MARKUP = "<img src=x onerror=alert(1)>"
 
 
-@pytest.mark.parametrize(("width", "scheme"), [(1200, "light"), (360, "dark")])
+@pytest.mark.parametrize(("width", "scheme"), [(1200, "light"), pytest.param(360, "dark", marks=pytest.mark.long)])
 def test_screens_pass_the_audit(
     visitor: Visitor, server: Server, domain: str, width: int, scheme: Literal["light", "dark"]
 ) -> None:

@@ -47,6 +47,7 @@ def test_staff_need_a_role_and_return_to_their_link(visitor: Visitor, server: Se
     visitor.sees("Log in")
 
 
+@pytest.mark.long
 def test_user_authenticates_again_after_securing_and_logout(visitor: Visitor, server: Server, anna: str) -> None:
     visitor.open("/me")
     sign_on(visitor, anna)
@@ -64,6 +65,7 @@ def test_user_authenticates_again_after_securing_and_logout(visitor: Visitor, se
         visitor.press("Log out")
 
 
+@pytest.mark.long
 def test_provider_is_asked_twice_for_a_new_login_and_logged_if_it_ignores_both(
     visitor: Visitor, facteur: Path, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
@@ -81,6 +83,7 @@ def test_provider_is_asked_twice_for_a_new_login_and_logged_if_it_ignores_both(
     assert "the identity provider has ignored `max_age`" in capfd.readouterr().err
 
 
+@pytest.mark.long
 def test_earlier_sign_on_is_repeated_before_a_lasting_change(visitor: Visitor, server: Server, domain: str) -> None:
     """Case 290."""
     user = server.add_account(f"early@{domain}")
@@ -197,6 +200,7 @@ def test_unverified_address_is_named_as_the_cause(visitor: Visitor, server: Serv
     visitor.sees("has not verified this address")
 
 
+@pytest.mark.long
 def test_provider_publishes_under_its_own_name_with_a_secret(visitor: Visitor, facteur: Path, tmp_path: Path) -> None:
     (tmp_path / "secret").write_bytes(b"s3cret: +/&\r\n")
     (tmp_path / "logo").write_text('<svg xmlns="http://www.w3.org/2000/svg" width="7" height="7"/>')

@@ -37,6 +37,7 @@ def federated(facteur: Path, users_file: Path) -> Iterator[Server]:
         yield own
 
 
+@pytest.mark.long
 def test_new_password_in_the_source_stops_changes(visitor: Visitor, federated: Server, users_file: Path) -> None:
     visitor.origin = federated.origin
     for password, next_users in (("first secret", f"{KIM}:{{PLAIN}}the second secret\n"), ("the second secret", "")):
@@ -83,6 +84,7 @@ def test_securing_asks_for_the_new_password_in_the_source(
     assert federated.call("GET", f"/accounts/{user}/app-passwords")["items"] == []
 
 
+@pytest.mark.long
 def test_account_with_only_single_sign_on_is_secured_without_a_password(visitor: Visitor, federated: Server) -> None:
     """Case 293."""
     user = "noor@example.org"
@@ -131,6 +133,7 @@ def test_password_is_asked_again_and_the_form_keeps_its_text(visitor: Visitor, s
     visitor.sees("anna@example.net", "Kept in this account")
 
 
+@pytest.mark.long
 def test_theft_shows_on_both_first_screens(visitor: Visitor, server: Server, anna: str, tmp_path: Path) -> None:
     """Case 292."""
     server.imap(anna, program="Mail thief").logout()

@@ -78,6 +78,7 @@ def test_user_manages_the_account(visitor: Visitor, server: Server, proxy: str, 
     expect(visitor.page.locator("body")).not_to_contain_text(anna)
 
 
+@pytest.mark.long
 def test_user_locks_out_an_intruder(visitor: Visitor, server: Server, anna: str) -> None:
     server.call("PUT", f"/accounts/{anna}/forward", {"targets": ["thief@example.net"], "keep_copy": True})
     spare = server.call("POST", f"/accounts/{anna}/app-passwords", {"name": "spare key"})["password"]
@@ -123,6 +124,7 @@ def test_form_saves_what_it_shows_or_names_the_conflict(
     visitor.sees("noah@bücher.example")
 
 
+@pytest.mark.long
 def test_reply_shows_first_keeps_its_text_and_admits_when_it_is_not_sent(
     visitor: Visitor, server: Server, anna: str
 ) -> None:
@@ -147,6 +149,7 @@ def test_reply_shows_first_keeps_its_text_and_admits_when_it_is_not_sent(
     assert server.call("GET", vacation)["end"]
 
 
+@pytest.mark.long
 def test_oldest_deleted_message_is_reached_by_pages_and_by_search(visitor: Visitor, server: Server, anna: str) -> None:
     with server.imap(anna) as imap:
         for number in range(71):
@@ -165,6 +168,7 @@ def test_oldest_deleted_message_is_reached_by_pages_and_by_search(visitor: Visit
     assert server.messages(anna) == 1
 
 
+@pytest.mark.long
 def test_script_that_forwards_and_replies_is_shown(visitor: Visitor, server: Server, anna: str, tmp_path: Path) -> None:
     (tmp_path / "rules").write_text('require "vacation"; redirect "anna@example.net"; vacation "Away.";')
     for arguments in (["put", anna, "webmail", tmp_path / "rules"], ["activate", anna, "webmail"]):

@@ -4,6 +4,7 @@ import subprocess
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+import pytest
 from playwright.sync_api import expect
 
 from .server import Server
@@ -49,6 +50,7 @@ def test_history_leads_to_a_verdict_only_with_a_cause(visitor: Visitor, server: 
     expect(visitor.main.locator(".badge.ok")).to_have_count(0)
 
 
+@pytest.mark.long
 def test_forward_to_a_later_account_is_named_on_its_page_only(
     visitor: Visitor, server: Server, domain: str, anna: str
 ) -> None:

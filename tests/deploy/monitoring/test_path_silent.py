@@ -110,6 +110,7 @@ def test_outage_pages_in_the_morning_and_through_the_next_night(repository: Path
     check(repository, tmp_path, inputs, tests)
 
 
+@pytest.mark.long
 def test_silence_with_another_explanation_does_not_page(repository: Path, tmp_path: Path) -> None:
     days = 10
     start = 9 * DAY + 10 * HOUR

@@ -99,6 +99,7 @@ def served(podman: Podman) -> bytes:
         return ssl.PEM_cert_to_DER_cert(ssl.get_server_certificate(("127.0.0.1", 993), timeout=20))
 
 
+@pytest.mark.long
 def test_postfix_verifies_recipients_and_delivers(
     podman: Podman, service: Machine, repository: Path, elsewhere: list[str]
 ) -> None:
@@ -133,6 +134,7 @@ def send_mail(podman: Podman, elsewhere: list[str], subject: str) -> None:
     eventually(has_come)
 
 
+@pytest.mark.long
 def test_fail2ban_bans_password_guessing(
     podman: Podman, service: Machine, repository: Path, elsewhere: list[str]
 ) -> None:
