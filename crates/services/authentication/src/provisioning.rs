@@ -256,7 +256,7 @@ impl Provisioner {
         let router = self.store.router()?;
         Box::pin(router.confirm_alias(&profile.address)).await?;
         if router.account_of_address(&profile.address).await?.is_some_and(|holder| holder != account.id)
-            || !Box::pin(self.has_left_address(account)).await
+            || !Box::pin(self.has_left_address(account, profile)).await
         {
             return Ok(account.address.clone());
         }
@@ -270,12 +270,14 @@ impl Provisioner {
 
     /// Returns whether the source confirms now that an account's owner has another main address. A cached entry may be older than the
     /// account's last rename.
-    async fn has_left_address(&self, account: &Account) -> bool {
+    async fn has_left_address(&self, account: &Account, owner: &UserProfile) -> bool {
         let query =
             IdentityQuery { bypasses_cache: true, ..IdentityQuery::for_mail(account.address.clone()) };
-        let Ok(known) = self.ask_sources(&query, Some(account)).await else { return false };
+        // An account that another node has read comes without its credentials.
+        let linked = account.credentials.source_link().is_some().then_some(account);
+        let Ok(known) = self.ask_sources(&query, linked).await else { return false };
         let Some(user) = known.and_then(|known| known.profile) else { return true };
-        let has_stayed = user.is_tied_to(account) && has_address(account, &user.address);
+        let has_stayed = user.key == owner.key && has_address(account, &user.address);
         !user.is_stale && !has_stayed
     }
 
