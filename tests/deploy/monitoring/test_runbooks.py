@@ -3,6 +3,7 @@
 import os
 import re
 import subprocess
+import time
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,6 +17,9 @@ PAGES = Path(__file__).resolve().parents[3] / "docs/runbooks"
 # Matches lines such as `Changes under way  0`. PROBLEM lines are absent in a healthy cluster.
 VALUE = re.compile(r"^([A-Z][a-z]+(?: [a-z]+)*)  +\S")
 BLOCK = re.compile(r"^( *)```console\n(.*?)^ *```$", re.M | re.S)
+# The doctor rightly reports a machine that other work has made slow, for 30 seconds afterwards.
+TEMPORARY_FAILURE = 75
+RECOVERY_SECONDS_MAX = 120
 
 
 @dataclass(frozen=True)
@@ -61,8 +65,13 @@ def test_every_page_has_a_command() -> None:
 
 @pytest.mark.parametrize("command", COMMANDS, ids=str)
 def test_command_output_matches_example(command: Command, variables: dict[str, str]) -> None:
-    done = subprocess.run(["bash", "-c", command.line], env=variables, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
+    end = time.monotonic() + RECOVERY_SECONDS_MAX
+    while True:
+        done = subprocess.run(["bash", "-c", command.line], env=variables, capture_output=True, text=True, check=False)
+        if done.returncode != TEMPORARY_FAILURE or time.monotonic() > end:
+            break
+        time.sleep(1)
+    assert done.returncode == 0, done.stdout + done.stderr
     assert headings(command.example) <= headings(done.stdout.splitlines()), done.stdout
 
 

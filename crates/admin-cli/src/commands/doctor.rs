@@ -22,6 +22,9 @@ use crate::snapshot::known;
 
 /// Time for the whole command, including the connection. The manual promises 10 seconds.
 const DEADLINE: Duration = Duration::from_secs(9);
+/// How long a group may be without a leader before that is a problem: two elections with the default timeouts.
+const ELECTION_WAIT: Duration = Duration::from_secs(3);
+const ELECTION_POLL: Duration = Duration::from_millis(250);
 
 /// The arguments of `doctor`.
 #[derive(Clone, Debug, Args)]
@@ -46,18 +49,32 @@ pub(super) async fn diagnose(service: &dyn ClusterService) -> Result<Diagnosis, 
 }
 
 async fn diagnose_with(service: &dyn ClusterService, with_metrics: bool) -> Result<Diagnosis, CliError> {
+    let (state, processes) = tokio::join!(settled_state(service), service.processes(with_metrics));
+    // The diagnosis names the nodes whose checks are missing.
+    Ok(Diagnosis::of(state?, processes.unwrap_or_default(), super::token::now()))
+}
+
+/// Lets elections end first, because a healthy cluster changes leaders too, as when it balances them.
+async fn settled_state(service: &dyn ClusterService) -> Result<ClusterState, CliError> {
+    let deadline = Instant::now() + ELECTION_WAIT;
+    loop {
+        let state = state(service).await?;
+        if !state.is_electing() || Instant::now() >= deadline {
+            return Ok(state);
+        }
+        tokio::time::sleep(ELECTION_POLL).await;
+    }
+}
+
+async fn state(service: &dyn ClusterService) -> Result<ClusterState, CliError> {
     let asked = Instant::now();
     let report = async { (service.report().await, asked.elapsed()) };
-    let (topology, (nodes, waited), processes) =
-        tokio::join!(known(service), report, service.processes(with_metrics));
+    let (topology, (nodes, waited)) = tokio::join!(known(service), report);
     // A hung node sends no topology either, but one without a cluster rejects the other call at once.
     if matches!(topology, Err(CliError::NoCluster)) && nodes.is_err() && waited >= TOPOLOGY_TIMEOUT {
         return Err(CliError::NoResponse(waited));
     }
-    // The diagnosis names the nodes whose checks are missing.
-    let processes = processes.unwrap_or_default();
-    let state = ClusterState::new(topology?, nodes?);
-    Ok(Diagnosis::of(state, processes, super::token::now()))
+    Ok(ClusterState::new(topology?, nodes?))
 }
 
 pub(crate) async fn run(

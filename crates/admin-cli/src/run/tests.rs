@@ -25,7 +25,7 @@ use self::fake_backups::FakeBackups;
 use self::fake_cluster::FakeCluster;
 use self::node::{DEMO, Node, append, delete_mailbox, expunge, mailbox, message};
 use super::{execute, report, run};
-use crate::cluster_service::Services;
+use crate::cluster_service::{ClusterService, Services};
 use crate::completions::{CompletionsArguments, write_completions};
 use crate::console::Console;
 use crate::error::Exit;
@@ -263,6 +263,20 @@ async fn size_of_a_leaderless_group_is_unknown() {
         let text = run_on(&cluster, command).await;
         assert!(text.contains(" -\n") && !text.contains(" 0 B"), "{text}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn doctor_reports_a_missing_leader_only_if_the_election_does_not_end() {
+    let (cluster, group) = (FakeCluster::default(), mailstore::GroupId(2));
+    cluster.lose_leader(group);
+    let text = run_on(&cluster, "doctor").await;
+    assert!(text.contains("group 2 has no reachable leader"), "{text}");
+    let election = async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        cluster.transfer_leader(group, mailstore::ids::NodeId(1)).await
+    };
+    let (text, elected) = tokio::join!(run_on(&cluster, "doctor"), election);
+    assert!(elected.is_ok() && !text.contains("no reachable leader"), "{text}");
 }
 
 #[tokio::test(start_paused = true)]

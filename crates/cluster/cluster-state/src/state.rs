@@ -56,6 +56,16 @@ impl ClusterState {
         leaders.max_by_key(|(_, replica)| replica.term)
     }
 
+    /// Returns whether a group has no leader, although enough of its voters respond to elect one.
+    #[must_use]
+    pub fn is_electing(&self) -> bool {
+        self.topology.groups.iter().any(|(id, group)| {
+            let voters = group.voters();
+            let reachable = voters.values().filter(|node| self.is_reachable(**node)).count();
+            self.leader(*id).is_none() && reachable > voters.len() / 2
+        })
+    }
+
     /// Returns the message bytes in a complete replica of the group.
     #[must_use]
     pub fn size(&self, group: GroupId) -> u64 {
