@@ -33,6 +33,8 @@ impl Delivery for AccountRouter {
     }
 }
 
+/// Returns what a sender is told about an error.
+#[must_use]
 pub fn refusal(error: &StoreError) -> RecipientRefusal {
     match error {
         StoreError::Rejected(rejection) => rejected(rejection),

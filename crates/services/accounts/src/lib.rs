@@ -47,6 +47,7 @@ mod tenant_administration;
 mod vacated_addresses;
 
 pub use account_router::{AccountDefaults, AccountRouter};
+pub use delivery::refusal;
 pub use import::MessageIdentity;
 pub use provisioning::AccountToProvision;
 pub use targets::{FoundTarget, Reach};
@@ -54,7 +55,6 @@ pub use targets::{FoundTarget, Reach};
 /// For the tests in `crates/services/storage-node/tests/node/internals`. With tests of its own, this crate would be compiled twice.
 #[doc(hidden)]
 pub mod internals {
-    pub use crate::delivery::refusal;
     pub use crate::domain_index::CONCURRENT_CALLS_MAX;
     pub use crate::scan::Scan;
 }

@@ -1,9 +1,9 @@
 //! Finds the recipients of the queued copies of team addresses and forwards.
 
-use mailstore::AccountId;
 use mailstore::domain::Hosting;
 use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::ports::{Acceptance, Recipient, RecipientRefusal};
+use mailstore::{AccountId, StoreError};
 
 use crate::AccountRouter;
 use crate::delivery::refusal;
@@ -66,12 +66,20 @@ impl AccountRouter {
 
     /// Checks that an account accepts mail. Returns `None` if a backend serves it.
     pub async fn check_account(&self, account: AccountId) -> Result<Option<Acceptance>, RecipientRefusal> {
+        self.check_account_with_cause(account).await.map_err(|error| refusal(&error))
+    }
+
+    /// As [`check_account`](Self::check_account), with the error that a [`refusal`] is made from.
+    pub async fn check_account_with_cause(
+        &self,
+        account: AccountId,
+    ) -> Result<Option<Acceptance>, StoreError> {
         let checked = self.at_leader(account, |node| async move {
             match node.delivery_backend(account).await? {
                 Some(_) => Ok(None),
                 None => node.check_delivery(account, 0).await.map(Some),
             }
         });
-        checked.await.map_err(|error| refusal(&error))
+        checked.await
     }
 }

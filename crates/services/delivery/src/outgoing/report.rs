@@ -17,8 +17,10 @@ pub(super) const STOPPED: &str = "5.0.0";
 /// The statuses of scheduled mail that may not leave when it is due.
 pub(super) const NOT_ALLOWED: &str = "5.7.0";
 pub(super) const OVER_BUDGET: &str = "5.5.3";
-/// The status of a copy whose recipient the identity source does not confirm (RFC 3463 §3.5).
-pub(super) const UNCONFIRMED: &str = "4.4.3";
+/// The status of a copy whose recipient the identity source does not confirm (RFC 3463 §3.2).
+pub(super) const UNCONFIRMED: &str = "4.1.0";
+/// The status of a copy that waits for the identity source to answer (RFC 3463 §3.5).
+pub(super) const SOURCE_DOWN: &str = "4.4.3";
 /// The beginning of every report. Queued reports of all versions are recognized by it.
 pub(super) const FROM_PREFIX: &str = "From: Mail Delivery System <MAILER-DAEMON@";
 /// Maximum number of characters of the smarthost's reply that a report quotes.
@@ -188,6 +190,7 @@ pub(super) fn reason(refusal: &Refusal) -> String {
         (None, "4.2.2") => "the mailbox is full",
         (None, "4.3.0") => "the mailbox is temporarily unavailable",
         (None, UNCONFIRMED) => "the user directory cannot confirm the recipient",
+        (None, SOURCE_DOWN) => "the user directory cannot be reached",
         (None, "4.4.5") => "the team address has sent too much mail",
         (None, "5.1.1") => "there is no such address",
         (None, "5.4.6") => "the address passes its mail on in a circle",

@@ -18,7 +18,7 @@ use throttle::Backoff;
 
 use super::original::Original;
 use super::purge::Hold;
-use super::report::{UNCONFIRMED, reason};
+use super::report::{SOURCE_DOWN, UNCONFIRMED, reason};
 use super::status::{RecipientStatus, failures};
 use super::{BACKOFF, Outbox, ThrottledProblem};
 use crate::queues::AccountQueue;
@@ -345,7 +345,8 @@ impl Outbox {
 
     /// Returns how long a recipient with this result stays queued. A missing user's copy waits as long as their other mail.
     fn lifetime_after(&self, result: &RecipientResult) -> Duration {
-        if matches!(result, RecipientResult::Deferred(refusal) if *refusal == Refusal::local(UNCONFIRMED)) {
+        let awaits_source = [UNCONFIRMED, SOURCE_DOWN].map(Refusal::local);
+        if matches!(result, RecipientResult::Deferred(refusal) if awaits_source.contains(refusal)) {
             self.options.lifetime.max(MISSING_DURATION)
         } else {
             self.options.lifetime

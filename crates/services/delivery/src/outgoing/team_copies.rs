@@ -18,13 +18,13 @@ use mailstore::ports::{
     Recipient, RecipientRefusal,
 };
 use mailstore::time::Timestamp;
-use mailstore::{Rejection, StoreError};
+use mailstore::{Rejection, SourceOutage, StoreError};
 use replicas::random;
 use smarthost::{RecipientResult, Refusal};
 use tokio_util::sync::CancellationToken;
 
 use super::original::Original;
-use super::report::UNCONFIRMED;
+use super::report::{SOURCE_DOWN, UNCONFIRMED};
 use super::send::{Attempt, attempt_timeout};
 use super::{BACKOFF, Outbox};
 use crate::owner_notices::date;
@@ -32,6 +32,9 @@ use crate::queues::AccountQueue;
 
 /// Maximum size of one piece of an upload.
 const PIECE_BYTES_MAX: usize = 64 * 1024;
+/// Marks a team's copy that waits only for an outage of the identity source, while another target has the message. It asks for the same
+/// reports as no value does.
+const SKIPS_LEAVER: Option<DsnNotify> = Some(DsnNotify::FAILURE);
 
 impl Outbox {
     /// Passes on one entry at a time, earliest due first, until the token is cancelled.
@@ -72,7 +75,7 @@ impl Outbox {
             match found {
                 Ok(None) => external.push(target),
                 Ok(Some(recipient)) => local.push((target, recipient)),
-                Err(refusal) => results.push((target, refused(refusal))),
+                Err(result) => results.push((target, result)),
             }
         }
         if !external.is_empty() {
@@ -93,7 +96,7 @@ impl Outbox {
             results.extend(targets.into_iter().zip(outcomes));
         }
         if outgoing.mail.is_of_team() {
-            changed.extend(Box::pin(silence_absent(router, &mut results)).await);
+            changed.extend(Box::pin(skip_leavers(router, &mut results)).await);
         }
         let bound = results.extract_if(.., |(target, result)| {
             matches!(result, RecipientResult::Deferred(_))
@@ -231,39 +234,50 @@ impl Outbox {
 async fn resolve(
     router: &AccountRouter,
     target: &mut OutgoingRecipient,
-) -> Result<Option<Recipient>, RecipientRefusal> {
-    let Some(recipient) = router.resolve_copy(&target.address, target.account).await? else {
+) -> Result<Option<Recipient>, RecipientResult> {
+    let Some(recipient) = router.resolve_copy(&target.address, target.account).await.map_err(refused)? else {
         return Ok(None);
     };
     target.account = Some(recipient.account);
-    let accepted = router.check_account(recipient.account).await?;
-    Ok(accepted.map(|accepted| Recipient { passes_on: accepted.passes_on, ..recipient }))
+    match router.check_account_with_cause(recipient.account).await {
+        Ok(accepted) => Ok(accepted.map(|accepted| Recipient { passes_on: accepted.passes_on, ..recipient })),
+        Err(StoreError::SourceUnavailable(SourceOutage::Timeout)) => {
+            Err(RecipientResult::Deferred(Refusal::local(SOURCE_DOWN)))
+        }
+        Err(error) => Err(refused(accounts::refusal(&error))),
+    }
 }
 
-/// A team address skips its leavers silently. Once another target has the message, this spares the sender the bounce for a user whose
-/// absence was unclear when it arrived. Returns the addresses of the targets that it has changed.
-async fn silence_absent(
+/// A team address skips its leavers silently, but cannot tell who they are while the identity source is down. This drops the bounce if
+/// another target has the message, and the source's next answer is that the user has left. Every other failure is reported, also that of
+/// a user who stays missing. Returns the addresses of the targets that it has changed.
+async fn skip_leavers(
     router: &AccountRouter,
     results: &mut [(OutgoingRecipient, RecipientResult)],
 ) -> Vec<String> {
-    let mut silenced = Vec::new();
-    if !results.iter().any(|(_, result)| matches!(result, RecipientResult::Accepted { .. })) {
-        return silenced;
-    }
+    let is_stored = results.iter().any(|(_, result)| matches!(result, RecipientResult::Accepted { .. }));
+    let is_from_source =
+        async |id| router.account_show(&AccountSelector::Id(id)).await.is_ok_and(|info| info.is_from_source);
+    let mut changed = Vec::new();
     for (target, result) in results {
-        let is_absent = match (&*result, target.account) {
-            (RecipientResult::Deferred(refusal), Some(_)) => *refusal == Refusal::local(UNCONFIRMED),
-            (RecipientResult::Refused(refusal), Some(account)) if *refusal == Refusal::local("5.1.1") => {
-                router.account_show(&AccountSelector::Id(account)).await.is_ok_and(|info| info.is_from_source)
+        let may_skip = target.reports == SKIPS_LEAVER || (is_stored && target.reports.is_none());
+        let Some(account) = target.account.filter(|_| may_skip) else { continue };
+        let reports = match &*result {
+            RecipientResult::Deferred(refusal) if refusal.status == SOURCE_DOWN => SKIPS_LEAVER,
+            RecipientResult::Deferred(refusal) if refusal.status == UNCONFIRMED => None,
+            RecipientResult::Refused(refusal)
+                if refusal.status == "5.1.1" && is_from_source(account).await =>
+            {
+                tracing::info!(%account, "skipping a team's copy without a bounce, because its user has left the identity source");
+                Some(DsnNotify::NONE)
             }
-            _ => false,
+            _ => continue,
         };
-        if is_absent && target.reports.is_none() {
-            target.reports = Some(DsnNotify::NONE);
-            silenced.push(target.address.clone());
+        if std::mem::replace(&mut target.reports, reports) != reports {
+            changed.push(target.address.clone());
         }
     }
-    silenced
+    changed
 }
 
 fn deferred() -> RecipientResult {

@@ -171,6 +171,29 @@ async fn leavers_copy_from_an_outage_bounces_only_if_no_other_target_has_the_mes
 }
 
 #[tokio::test(start_paused = true)]
+async fn copy_for_a_user_who_stays_missing_bounces_although_another_target_has_the_message() {
+    let source = Directory::new(Ids::None);
+    source.publish([person(1, ANNA, &[]), person(2, ED, &[])]);
+    let mut office = Office::with(|machine| {
+        machine.identities = Arc::clone(&source) as _;
+        let outgoing = &mut machine.options.node.outgoing;
+        (outgoing.pause_min, outgoing.pause_max) = (MINUTE, MINUTE);
+    })
+    .await;
+    office.team(INFO, &[ANNA, ED]).await.expect("a team");
+    source.publish([person(1, ANNA, &[])]);
+    office.send("A", &[INFO]).await;
+    *source.is_unreachable.lock() = true;
+    office.send("B", &[INFO]).await;
+    *source.is_unreachable.lock() = false;
+    office.wait(2 * MINUTE).await;
+    assert_eq!((office.stored(&[ANNA, ED]).await, office.sent().len()), (vec![2, 0], 0));
+    tokio::time::advance(Duration::from_hours(7 * 24 + 1)).await;
+    office.wait(2 * MINUTE).await;
+    assert_eq!(office.sent().len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
 async fn account_of_a_leaver_takes_mail_only_for_members_or_a_later_forward_by_staff() {
     for (ids, absent) in [(Ids::Searchable, REFUSED), (Ids::None, DEFERRED)] {
         let source = Directory::new(ids);

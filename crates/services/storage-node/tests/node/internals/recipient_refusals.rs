@@ -1,4 +1,4 @@
-use accounts::internals::refusal;
+use accounts::refusal;
 use mailstore::ports::RecipientRefusal;
 use mailstore::{Rejection, StoreError};
 
