@@ -1,6 +1,6 @@
 //! Decoding progress within a message part.
 
-use mail_message::{Span, TransferDecoder};
+use mail_message::{Span, TransferDecoder, TransferEncoding};
 use mailstore::Uid;
 
 /// A position in an encoded body.
@@ -21,6 +21,7 @@ pub(crate) struct LastSlice {
     pub(crate) uid: Uid,
     /// The part's range in the message.
     pub(crate) body: Span,
+    pub(crate) encoding: TransferEncoding,
     pub(crate) position: DecodePosition,
 }
 

@@ -124,3 +124,19 @@ async fn slices_of_one_command_are_limited() {
     let refused = peer.command("b", &slices(17)).await;
     assert!(tagged(&refused).starts_with("b NO [LIMIT]"), "{refused:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn slice_of_the_stored_message_does_not_resume_the_part_with_the_same_range() {
+    let server = Server::local();
+    let mut peer = server.selected().await;
+    let message = encoded("a b");
+    assert!(is_ok(&append(&mut peer, &message).await));
+    let start = message.len() - "a=20b".len();
+    for _ in 0..2 {
+        assert_eq!(
+            fetched(&mut peer, &format!("BINARY.PEEK[]<{start}.5>")).await,
+            format!("* 1 FETCH (BINARY[]<{start}> {{5}}\\r\\na=20b)")
+        );
+        assert_eq!(fetched(&mut peer, "BINARY.PEEK[1]<0.5>").await, "* 1 FETCH (BINARY[1]<0> {3}\\r\\na b)");
+    }
+}

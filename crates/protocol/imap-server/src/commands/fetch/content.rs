@@ -225,19 +225,12 @@ fn prepare<'a>(
     pieces::share_decoding(&mut pieces);
     if let Some(slice) = last_slice.filter(|slice| slice.uid == record.uid) {
         for piece in &mut pieces {
-            resume(piece, &slice);
+            if let Piece::Decoded(encoded) = piece {
+                encoded.resume(&slice);
+            }
         }
     }
     Message { number, record, is_described: summary.is_ok(), summary: summary.ok().flatten(), pieces }
-}
-
-/// Resumes decoding where the last slice of the same part ended.
-fn resume(piece: &mut Piece, slice: &LastSlice) {
-    if let Piece::Decoded(encoded) = piece
-        && encoded.body() == slice.body
-    {
-        encoded.resume(slice.position);
-    }
 }
 
 /// Returns the summary, if one is needed.
@@ -363,7 +356,7 @@ async fn send_decoded(
         connection.selected_mut()?.last_size = size;
     }
     if item.partial.is_some() {
-        connection.selected_mut()?.last_slice = Some(LastSlice { uid, body, position });
+        connection.selected_mut()?.last_slice = Some(encoded.slice(uid, position));
     }
     Ok(())
 }

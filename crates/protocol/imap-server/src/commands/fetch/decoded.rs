@@ -3,16 +3,16 @@
 use std::ops::Range;
 
 use mail_message::{Span, TransferDecoder, TransferEncoding};
-use mailstore::StoreError;
 use mailstore::chunks::CHUNK_BYTES;
 use mailstore::query::ContentChunk;
+use mailstore::{StoreError, Uid};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::content::abort_response;
 use super::reader::ContentReader;
 use crate::completion::Failure;
 use crate::connection::Connection;
-use crate::session::decode_position::DecodePosition;
+use crate::session::decode_position::{DecodePosition, LastSlice};
 
 /// Maximum decoded bytes that every session may buffer. The length and the presence of NUL must be announced before the
 /// data, so what is not buffered is read twice.
@@ -25,6 +25,8 @@ static SPARE_BYTES: Semaphore = Semaphore::const_new(64 * 1024 * 1024);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct EncodedBody {
     body: Span,
+    /// The same range may be read as a part, and as a slice of the stored message.
+    encoding: TransferEncoding,
     /// Where reading starts.
     start: DecodePosition,
     /// Offsets in the decoded bytes.
@@ -47,6 +49,7 @@ impl EncodedBody {
     pub(super) fn new(body: Span, encoding: TransferEncoding, wanted: Span) -> Self {
         Self {
             body,
+            encoding,
             start: DecodePosition {
                 encoded: body.start(),
                 decoded: 0,
@@ -68,10 +71,16 @@ impl EncodedBody {
         takes_over
     }
 
-    /// Resumes at a position reached earlier in the same body, unless the requested range starts before it.
-    pub(super) fn resume(&mut self, position: DecodePosition) {
-        if position.decoded <= self.wanted.start() {
-            self.start = position;
+    /// Returns the slice of a message that has ended at `position`.
+    pub(super) fn slice(&self, uid: Uid, position: DecodePosition) -> LastSlice {
+        LastSlice { uid, body: self.body, encoding: self.encoding, position }
+    }
+
+    /// Resumes where a slice of the same message has ended, if that was of the same part and before the requested range.
+    pub(super) fn resume(&mut self, slice: &LastSlice) {
+        let is_same = self.body == slice.body && self.encoding == slice.encoding;
+        if is_same && slice.position.decoded <= self.wanted.start() {
+            self.start = slice.position;
         }
     }
 
