@@ -3,6 +3,7 @@
 //! Existing scripts use both. Matching takes linear time; features that would prevent this are rejected with a
 //! diagnostic. `docs/operate/sieve.md` describes the dialect.
 
+use regex_automata::Input;
 use regex_automata::meta::{BuildError, Regex};
 use regex_automata::util::syntax;
 
@@ -52,11 +53,14 @@ fn reason(error: &BuildError) -> String {
 
 /// Returns whether the expression matches, filling `captures` with the groups if so.
 pub(super) fn matches(regex: &Regex, value: &[u8], captures: Option<&mut Captures>) -> bool {
+    // The expression's own pool would keep a cache for each of several threads, beyond what a cached script is charged.
+    let mut cache = regex.create_cache();
+    let input = Input::new(value);
     let Some(captures) = captures else {
-        return regex.is_match(value);
+        return regex.is_match_with(&mut cache, &input);
     };
     let mut found = regex.create_captures();
-    regex.captures(value, &mut found);
+    regex.search_captures_with(&mut cache, &input, &mut found);
     if found.is_match() {
         let groups = found.iter().take(CAPTURES_MAX);
         let texts = groups.map(|group| group.and_then(|group| value.get(group.range())));
