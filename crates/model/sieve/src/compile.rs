@@ -60,7 +60,7 @@ impl Script {
             variables: compiler.variables.len(),
             includes: compiler.includes,
             has_mailboxexists: compiler.has_mailboxexists,
-            regex_bytes: options.regex_bytes_max - compiler.regex_bytes_left,
+            regex_bytes: compiler.regex_bytes_kept,
         })
     }
 
@@ -84,7 +84,7 @@ impl Script {
         self.source.len()
     }
 
-    /// Returns the memory used by its regular expressions, in bytes. The rest takes a small multiple of the source
+    /// Returns the bytes that its regular expressions keep between runs. The rest takes a small multiple of the source
     /// size.
     pub fn regex_bytes(&self) -> usize {
         self.regex_bytes
@@ -108,6 +108,8 @@ pub(crate) struct Compiler<'o> {
     has_mailboxexists: bool,
     commands_left: usize,
     regex_bytes_left: usize,
+    /// The memory of the expressions themselves. Their limit also counts what a match needs.
+    regex_bytes_kept: usize,
     diagnostics: Vec<Diagnostic>,
 }
 
@@ -126,6 +128,7 @@ impl<'o> Compiler<'o> {
             has_mailboxexists: false,
             commands_left: options.commands_max,
             regex_bytes_left: options.regex_bytes_max,
+            regex_bytes_kept: 0,
             diagnostics: Vec::new(),
         }
     }

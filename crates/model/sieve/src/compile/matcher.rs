@@ -69,7 +69,11 @@ impl Compiler<'_> {
             ready.push(match text {
                 Text::Constant(key) => {
                     let pattern = Pattern::new(match_type, comparator, &key, &mut self.regex_bytes_left);
-                    Key::Compiled(pattern.map_err(|reason| Diagnostic::new(literal.at, reason))?)
+                    let pattern = pattern.map_err(|reason| Diagnostic::new(literal.at, reason))?;
+                    if let Pattern::Regex(regex) = &pattern {
+                        self.regex_bytes_kept += regex.memory_usage();
+                    }
+                    Key::Compiled(pattern)
                 }
                 text @ Text::Interpolated(_) => Key::Interpolated(text),
             });

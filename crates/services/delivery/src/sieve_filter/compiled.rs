@@ -89,7 +89,7 @@ mod tests {
     fn script_with_many_expressions_is_cached_if_it_fits() {
         let rule = r#"if header :regex "from" "(\\w+)\\.(\\w+)@shop\\.example" { stop; }"#;
         let script = format!("require \"regex\"; {}", rule.repeat(20));
-        for (bytes_max, is_cached) in [(32 * MIB, true), (MIB / 16, false)] {
+        for (bytes_max, is_cached) in [(2 * MIB, true), (MIB / 16, false)] {
             let scripts = CompiledScripts::new(Options::default(), bytes_max);
             scripts.check(b"keep;").expect("a valid script");
             scripts.check(script.as_bytes()).expect("a valid script");
