@@ -50,6 +50,7 @@
 //! | email index | the counters of the index for JMAP | the leader, before it answers a JMAP call |
 //! | indexed emails, *byte* | the threads and digests of the Emails whose IDs begin with that byte | the same |
 //! | indexed mailboxes | their digests | the same |
+//! | indexed mailboxes, 1 | the digests that have changed since that row was written | the same |
 //! | email changes, *number* | the changes of one update of that index | the same |
 //! | body keys | the keys that encrypt message bodies | the first message after the newest key has aged |
 //! | pack counters | the newest pack number, and a version of the live packs | pack commands |

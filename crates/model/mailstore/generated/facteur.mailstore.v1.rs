@@ -597,12 +597,15 @@ pub struct IndexUpdate {
     /// EMAILIDs.
     #[prost(bytes = "bytes", repeated, tag = "4")]
     pub removed: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// All mailboxes, or none if more updates follow.
+    /// All mailboxes, or none if more updates follow or the list of mailboxes is not replaced.
     #[prost(message, repeated, tag = "5")]
     pub mailboxes: ::prost::alloc::vec::Vec<IndexedMailbox>,
     /// 13 bytes each: the type of the object and the kind of the change, and the object's ID.
     #[prost(bytes = "bytes", tag = "6")]
     pub changes: ::prost::bytes::Bytes,
+    /// The mailboxes to add or replace in a complete index. Needs feature level 17.
+    #[prost(message, repeated, tag = "7")]
+    pub changed_mailboxes: ::prost::alloc::vec::Vec<IndexedMailbox>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IndexedEmail {

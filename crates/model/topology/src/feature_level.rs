@@ -20,6 +20,8 @@ impl FeatureLevel {
     pub const SHARED_ACCOUNTS: Self = Self(17);
     /// A large mailbox records where it has last changed, and an account how many deleted mailboxes it retains.
     pub const SCAN_HINTS: Self = Self(17);
+    /// An update of the index for JMAP carries only the mailboxes that have changed.
+    pub const MERGED_INDEX_MAILBOXES: Self = Self(17);
     /// A cluster balances and splits unless its settings say otherwise.
     pub const GROWTH_BY_DEFAULT: Self = Self(17);
     /// A server without a peer and a backup skips the numbers that a lost run may have assigned.

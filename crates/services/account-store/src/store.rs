@@ -233,6 +233,11 @@ impl AccountStore {
         self.feature_level() >= FeatureLevel::SOURCE_FINDINGS
     }
 
+    /// Returns whether an update of the index for JMAP may carry only the mailboxes that have changed.
+    pub fn merges_indexed_mailboxes(&self) -> bool {
+        self.feature_level() >= FeatureLevel::MERGED_INDEX_MAILBOXES
+    }
+
     /// Returns the storage of message content.
     pub fn content_store(&self) -> &dyn Content {
         &*self.inner.content

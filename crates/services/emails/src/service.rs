@@ -154,8 +154,10 @@ impl EmailService {
                 return Err(StoreError::unavailable("the account is still being indexed"));
             }
             let stamps = self.stamps(account, view.unstamped()).await?;
+            let merges_mailboxes = self.store.merges_indexed_mailboxes();
             let update;
-            (view, update) = self.compute(view, move |view| view.next_update(stamps)).await?;
+            (view, update) =
+                self.compute(view, move |view| view.next_update(stamps, merges_mailboxes)).await?;
             let Some(update) = update else { continue };
             view = match self.commit(account, update).await {
                 Ok(()) => self.confirm(viewer, view).await?,

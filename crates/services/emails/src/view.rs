@@ -44,7 +44,10 @@ pub(crate) struct View {
     pub(crate) emails: HashMap<EmailId, Entry>,
     /// The indexed Emails of each thread.
     pub(crate) threads: HashMap<ThreadId, Vec<EmailId>>,
+    /// Ascending by ID.
     indexed_mailboxes: Vec<IndexedMailbox>,
+    /// The mailboxes whose counts may differ from the index.
+    recounted: BTreeSet<MailboxId>,
     /// The Emails that may differ from the index, with the content of those that it lacks.
     changed: BTreeMap<EmailId, Option<Unstamped>>,
     /// The threads that the counts leave out for now.
@@ -276,5 +279,6 @@ impl View {
                 change(mailbox, |counts| &mut counts.unread_threads);
             }
         }
+        self.recounted.extend(all);
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mailstore::emails::index::{
-    Change, ChangeKind, IndexHeader, IndexUpdate, LOG_CHANGES_MAX, LOG_RETENTION,
+    Change, ChangeKind, IndexHeader, IndexUpdate, IndexedMailbox, LOG_CHANGES_MAX, LOG_RETENTION,
 };
 use mailstore::emails::{ObjectType, State, States};
 use mailstore::error::{Rejection, TableError};
@@ -16,6 +16,8 @@ use crate::read;
 
 /// Maximum number of rows that one update removes from the log.
 const TRIMMED_ROWS_MAX: usize = 4_096;
+/// Maximum number of changed mailboxes that are kept apart from the row of all mailboxes.
+const RECENT_MAILBOXES_MAX: usize = 64;
 
 pub(super) fn update(work: &mut Workspace<'_>, update: &IndexUpdate) -> Result<(), Abort> {
     work.check_not_removed()?;
@@ -33,8 +35,11 @@ pub(super) fn update(work: &mut Workspace<'_>, update: &IndexUpdate) -> Result<(
         append(work, &mut header, &update.changes);
         trim(work, &mut header)?;
     }
+    if !update.changed_mailboxes.is_empty() {
+        change_mailboxes(work, &update.changed_mailboxes)?;
+    }
     if !update.mailboxes.is_empty() {
-        work.put(key::INDEXED_MAILBOXES.to_vec(), rows::encode_mailboxes(&update.mailboxes));
+        replace_mailboxes(work, &update.mailboxes)?;
         if !std::mem::replace(&mut header.is_complete, true) {
             let [mailbox, thread, email, delivery] = [header.version; 4];
             header.states = States { mailbox, thread, email, delivery };
@@ -67,6 +72,33 @@ fn change_emails(work: &mut Workspace<'_>, update: &IndexUpdate) -> Result<(), T
         }
     }
     Ok(())
+}
+
+/// Writes only the small row of recent changes, until that is full.
+fn change_mailboxes(work: &mut Workspace<'_>, changed: &[IndexedMailbox]) -> Result<(), TableError> {
+    let stored = work.stored().get(key::RECENT_INDEXED_MAILBOXES)?;
+    let recent = stored.map(|row| rows::decode_mailboxes(&row)).transpose()?.unwrap_or_default();
+    let recent = merged(&recent, changed);
+    if recent.len() <= RECENT_MAILBOXES_MAX {
+        work.put(key::RECENT_INDEXED_MAILBOXES.to_vec(), rows::encode_mailboxes(&recent));
+        return Ok(());
+    }
+    let all = merged(&read::indexed_mailboxes(work.stored())?, changed);
+    replace_mailboxes(work, &all)
+}
+
+fn replace_mailboxes(work: &mut Workspace<'_>, all: &[IndexedMailbox]) -> Result<(), TableError> {
+    if work.stored().get(key::RECENT_INDEXED_MAILBOXES)?.is_some() {
+        work.delete(key::RECENT_INDEXED_MAILBOXES.to_vec());
+    }
+    work.put(key::INDEXED_MAILBOXES.to_vec(), rows::encode_mailboxes(all));
+    Ok(())
+}
+
+fn merged(older: &[IndexedMailbox], newer: &[IndexedMailbox]) -> Vec<IndexedMailbox> {
+    let mut by_id = BTreeMap::new();
+    by_id.extend(older.iter().chain(newer).map(|mailbox| (mailbox.id, *mailbox)));
+    by_id.into_values().collect()
 }
 
 /// Numbers the changes from the header's version on, and leaves that at the last.

@@ -58,6 +58,8 @@ pub(crate) const BODY_KEYS: &[u8] = &[kind::BODY_KEYS];
 
 pub(crate) const EMAIL_INDEX: &[u8] = &[kind::EMAIL_INDEX];
 pub(crate) const INDEXED_MAILBOXES: &[u8] = &[kind::INDEXED_MAILBOXES];
+/// The digests that have changed since [`INDEXED_MAILBOXES`] was written.
+pub(crate) const RECENT_INDEXED_MAILBOXES: &[u8] = &[kind::INDEXED_MAILBOXES, 1];
 
 /// The indexed Emails whose IDs begin with this byte.
 pub(crate) fn indexed_emails(first: u8) -> Vec<u8> {

@@ -1,5 +1,7 @@
 //! The index for JMAP, and its log.
 
+use std::collections::BTreeMap;
+
 use mailstore::emails::State;
 use mailstore::emails::index::{Change, IndexHeader, IndexedEmail, IndexedMailbox};
 use mailstore::ids::MailboxId;
@@ -25,10 +27,16 @@ pub fn indexed_emails(rows: &dyn ReadRows, visit: &mut dyn FnMut(IndexedEmail)) 
     })
 }
 
-/// Returns the indexed mailboxes.
+/// Returns the indexed mailboxes, ascending by ID.
 pub fn indexed_mailboxes(rows: &dyn ReadRows) -> Result<Vec<IndexedMailbox>, ReadError> {
-    let mailboxes = rows.get(key::INDEXED_MAILBOXES)?.map(|row| layout::decode_mailboxes(&row));
-    Ok(mailboxes.transpose()?.unwrap_or_default())
+    let mut mailboxes = BTreeMap::new();
+    for key in [key::INDEXED_MAILBOXES, key::RECENT_INDEXED_MAILBOXES] {
+        if let Some(row) = rows.get(key)? {
+            mailboxes
+                .extend(layout::decode_mailboxes(&row)?.into_iter().map(|mailbox| (mailbox.id, mailbox)));
+        }
+    }
+    Ok(mailboxes.into_values().collect())
 }
 
 /// Visits the rows of the log in order, from the first that has this change or a later one, until `visit` returns `false`.

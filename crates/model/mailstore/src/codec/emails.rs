@@ -32,7 +32,9 @@ messages! {
     Edited => Edited { refusals, modseq_steps, relocations };
     ((Operation, EmailId), Rejection) [((operation, email_id), rejection)] => EditRefusal { operation, email_id, rejection };
 
-    IndexUpdate => IndexUpdate { version, upload_key as Option<Fixed>, emails, removed, mailboxes, changes as PackedChanges };
+    IndexUpdate => IndexUpdate {
+        version, upload_key as Option<Fixed>, emails, removed, mailboxes, changes as PackedChanges, changed_mailboxes,
+    };
     IndexedEmail [Self { id, stamp: Stamp { thread, has_attachment }, digest }]
         => IndexedEmail { id, thread, has_attachment, digest };
     IndexedMailbox => IndexedMailbox { id, digest, counts_digest };

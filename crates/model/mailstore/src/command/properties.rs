@@ -135,6 +135,9 @@ impl AccountCommand {
             Self::Border(command) => of_border(command),
             Self::Support(command) => of_support(command),
             Self::Pack(command) => of_pack(command),
+            Self::UpdateIndex(update) if !update.changed_mailboxes.is_empty() => {
+                Properties { feature_level: 17, is_local_only: true, ..PLAIN }
+            }
             // Only the leader knows that it has sent an event, and where the copies of an Email are.
             Self::Webhook(
                 WebhookCommand::Acknowledge(_) | WebhookCommand::Expire(_) | WebhookCommand::ReportRefusal,

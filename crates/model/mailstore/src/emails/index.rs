@@ -125,8 +125,10 @@ pub struct IndexUpdate {
     pub emails: Vec<IndexedEmail>,
     /// The Emails to remove.
     pub removed: Vec<EmailId>,
-    /// All mailboxes, if no further difference is left. There is always INBOX.
+    /// All mailboxes, or none to keep the indexed ones. The first update that has them completes the index. There is always INBOX.
     pub mailboxes: Vec<IndexedMailbox>,
+    /// The mailboxes to add or replace in a complete index.
+    pub changed_mailboxes: Vec<IndexedMailbox>,
     /// The changes that the update makes.
     pub changes: Vec<Change>,
 }

@@ -63,6 +63,7 @@ impl View {
             emails: former.emails.clone(),
             threads: former.threads.clone(),
             indexed_mailboxes: former.indexed_mailboxes.clone(),
+            recounted: former.recounted.clone(),
             changed: former.changed.clone(),
             uncounted: former.uncounted.clone(),
             sort_keys: None,
@@ -92,8 +93,7 @@ impl View {
         };
         for change in &update.changes {
             let key = (change.of as u8, change.id);
-            let hash =
-                (change.kind != ChangeKind::Destroyed).then(|| self.hash(change, update, &shared.scope));
+            let hash = (change.kind != ChangeKind::Destroyed).then(|| self.hash(change, &shared.scope));
             let earlier = match hash {
                 Some(hash) => shared.hashes.insert(key, hash),
                 None => shared.hashes.remove(&key),
@@ -111,7 +111,7 @@ impl View {
         self.shared = Some(shared);
     }
 
-    fn hash(&self, change: &Change, update: &IndexUpdate, scope: &Scope) -> u64 {
+    fn hash(&self, change: &Change, scope: &Scope) -> u64 {
         let content = match change.of {
             ObjectType::Email => {
                 let indexed = self.emails.get(&EmailId(change.id.0)).and_then(|entry| entry.indexed);
@@ -123,10 +123,7 @@ impl View {
             }
             ObjectType::Mailbox => {
                 let id = change.id.mailbox();
-                let found = update.mailboxes.binary_search_by_key(&id, |mailbox| mailbox.id);
-                let digests = found
-                    .map(|index| &update.mailboxes[index])
-                    .map_or(0, |one| one.digest ^ one.counts_digest);
+                let digests = self.indexed_mailbox(id).map_or(0, |one| one.digest ^ one.counts_digest);
                 digests ^ u64::from(scope.rights(id).0)
             }
         };

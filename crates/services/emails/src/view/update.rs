@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
+use mailstore::MailboxId;
 use mailstore::emails::index::{
     Change, ChangeKind, IndexHeader, IndexUpdate, IndexedEmail, IndexedMailbox, Stamp,
 };
@@ -24,7 +25,13 @@ impl View {
 
     /// Returns the next differences, up to the first new Email without a stamp. The view then counts them as indexed, and is void
     /// unless it is [confirmed](Self::confirm). That of a scope has nothing to commit.
-    pub(crate) fn next_update(&mut self, stamps: HashMap<EmailId, Stamp>) -> Option<IndexUpdate> {
+    ///
+    /// `merges_mailboxes` says whether all replicas understand [`IndexUpdate::changed_mailboxes`].
+    pub(crate) fn next_update(
+        &mut self,
+        stamps: HashMap<EmailId, Stamp>,
+        merges_mailboxes: bool,
+    ) -> Option<IndexUpdate> {
         let mut update = IndexUpdate { version: self.header.version, ..IndexUpdate::default() };
         // Whether each thread that gains or loses an Email has existed before.
         let mut threads = BTreeMap::new();
@@ -37,7 +44,7 @@ impl View {
         }
         self.index_threads(threads, &mut update);
         if self.changed.is_empty() {
-            self.index_mailboxes(&mut update);
+            self.index_mailboxes(&mut update, merges_mailboxes);
         }
         if self.shared.is_some() {
             self.record_shared(&update);
@@ -126,16 +133,39 @@ impl View {
         }
     }
 
-    fn index_mailboxes(&mut self, update: &mut IndexUpdate) {
+    fn index_mailboxes(&mut self, update: &mut IndexUpdate, merges_mailboxes: bool) {
         for thread in std::mem::take(&mut self.uncounted) {
             self.count(thread, 1);
         }
-        update.mailboxes =
-            if std::mem::take(&mut self.has_changed_tree) { self.digests() } else { self.recounted() };
-        let before = std::mem::replace(&mut self.indexed_mailboxes, update.mailboxes.clone());
-        let mut before: BTreeMap<_, _> = before.into_iter().map(|mailbox| (mailbox.id, mailbox)).collect();
+        let changes =
+            if std::mem::take(&mut self.has_changed_tree) { self.index_tree() } else { self.index_counts() };
+        self.recounted.clear();
+        self.has_changed_mailboxes = false;
+        // Only the list of all mailboxes completes an index, or removes a mailbox from it.
+        let has_destroyed = changes.iter().any(|(_, kind)| *kind == ChangeKind::Destroyed);
+        if merges_mailboxes && self.header.is_complete && !has_destroyed {
+            update.changed_mailboxes =
+                changes.iter().filter_map(|(id, _)| self.indexed_mailbox(*id)).collect();
+        } else if !changes.is_empty() {
+            update.mailboxes.clone_from(&self.indexed_mailboxes);
+        }
+        for (id, kind) in changes {
+            update.changes.push(change(ObjectType::Mailbox, kind, ObjectId::of_mailbox(id)));
+        }
+    }
+
+    pub(super) fn indexed_mailbox(&self, id: MailboxId) -> Option<IndexedMailbox> {
+        let index = self.indexed_mailboxes.binary_search_by_key(&id, |mailbox| mailbox.id).ok()?;
+        Some(self.indexed_mailboxes[index])
+    }
+
+    /// Renews the digests of all mailboxes, and returns the changes.
+    fn index_tree(&mut self) -> Vec<(MailboxId, ChangeKind)> {
+        let mut before: BTreeMap<_, _> =
+            self.indexed_mailboxes.iter().map(|mailbox| (mailbox.id, *mailbox)).collect();
+        self.indexed_mailboxes = self.digests();
         let mut changes = Vec::new();
-        for now in &update.mailboxes {
+        for now in &self.indexed_mailboxes {
             match before.remove(&now.id) {
                 None => changes.push((now.id, ChangeKind::Created)),
                 Some(before) if before.digest != now.digest => changes.push((now.id, ChangeKind::Updated)),
@@ -143,11 +173,30 @@ impl View {
                 Some(_) => {}
             }
         }
-        let changes = changes.into_iter().chain(before.into_keys().map(|id| (id, ChangeKind::Destroyed)));
-        update
-            .changes
-            .extend(changes.map(|(id, kind)| change(ObjectType::Mailbox, kind, ObjectId::of_mailbox(id))));
-        self.has_changed_mailboxes = false;
+        changes.extend(before.into_keys().map(|id| (id, ChangeKind::Destroyed)));
+        changes
+    }
+
+    /// Like [`index_tree`](Self::index_tree), if only counts have changed since the last call.
+    fn index_counts(&mut self) -> Vec<(MailboxId, ChangeKind)> {
+        let mut changes = Vec::new();
+        for id in &self.recounted {
+            if let Some(entry) = self.mailboxes.get(id)
+                && let Ok(index) = self.indexed_mailboxes.binary_search_by_key(id, |mailbox| mailbox.id)
+            {
+                let digest = counts_digest(entry.counts);
+                if std::mem::replace(&mut self.indexed_mailboxes[index].counts_digest, digest) != digest {
+                    changes.push((*id, ChangeKind::Counted));
+                }
+            }
+        }
+        debug_assert!(
+            self.indexed_mailboxes
+                .iter()
+                .map(|mailbox| (mailbox.id, mailbox.counts_digest))
+                .eq(self.mailboxes.iter().map(|(id, entry)| (*id, counts_digest(entry.counts))))
+        );
+        changes
     }
 
     /// Returns the digests of all mailboxes, ascending by ID.
@@ -163,14 +212,6 @@ impl View {
                     mailbox.parent.and_then(|parent| names.get(&parent)).map_or(0, |name| name.len());
                 indexed(mailbox, mailbox.name.as_str().get(parent..).unwrap_or_default())
             })
-            .collect()
-    }
-
-    /// Like [`digests`](Self::digests), if only counts have changed since the last call.
-    fn recounted(&self) -> Vec<IndexedMailbox> {
-        debug_assert!(self.indexed_mailboxes.iter().map(|mailbox| &mailbox.id).eq(self.mailboxes.keys()));
-        let both = self.indexed_mailboxes.iter().zip(self.mailboxes.values());
-        both.map(|(before, now)| IndexedMailbox { counts_digest: counts_digest(now.counts), ..*before })
             .collect()
     }
 }

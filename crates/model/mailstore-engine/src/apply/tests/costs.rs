@@ -3,10 +3,12 @@
 use std::cell::Cell;
 
 use bytes::Bytes;
+use mailstore::emails::index::{IndexUpdate, IndexedMailbox};
 use mailstore::undelete::SelfServicePolicy;
 use proptest::prelude::*;
 
 use super::*;
+use crate::layout::key::{INDEXED_MAILBOXES, RECENT_INDEXED_MAILBOXES};
 use crate::read::CountedFlag;
 
 /// Counts the rows that are read.
@@ -150,6 +152,45 @@ fn changed_mailboxes_are_known_until_the_tree_changes() {
         fixture.fill(&format!("F{number}"), 1);
     }
     assert_eq!(changed(&fixture, later), None, "the list has overflowed");
+}
+
+fn update_index(fixture: &mut Fixture, update: IndexUpdate) {
+    let version = read::email_index(&fixture.rows).expect("intact rows").version;
+    let update = IndexUpdate { version, upload_key: Some([7; 32]), ..update };
+    fixture.run(Command::Account(AccountCommand::UpdateIndex(Box::new(update)))).expect("accepted");
+}
+
+#[test]
+fn changed_mailboxes_rarely_rewrite_the_digests_of_all() {
+    let row = |fixture: &Fixture, key: &[u8]| ReadRows::get(&fixture.rows, key).expect("intact rows");
+    let mut fixture = Fixture::new();
+    let mut all: Vec<_> =
+        (1..=2_000).map(|id| IndexedMailbox { id: MailboxId(id), digest: 1, counts_digest: 1 }).collect();
+    update_index(&mut fixture, IndexUpdate { mailboxes: all.clone(), ..IndexUpdate::default() });
+    let mut rewrites = 0;
+    for step in 0..200 {
+        let before = row(&fixture, INDEXED_MAILBOXES);
+        // Each mailbox changes twice.
+        all[step / 2].counts_digest += 1;
+        let changed_mailboxes = vec![all[step / 2]];
+        update_index(&mut fixture, IndexUpdate { changed_mailboxes, ..IndexUpdate::default() });
+        rewrites += usize::from(row(&fixture, INDEXED_MAILBOXES) != before);
+        assert!(row(&fixture, RECENT_INDEXED_MAILBOXES).map_or(0, |recent| recent.len()) < 1_500);
+        assert_eq!(read::indexed_mailboxes(&fixture.rows).expect("intact rows"), all);
+    }
+    assert_eq!(rewrites, 1);
+
+    all.truncate(5);
+    update_index(&mut fixture, IndexUpdate { mailboxes: all.clone(), ..IndexUpdate::default() });
+    assert_eq!(read::indexed_mailboxes(&fixture.rows).expect("intact rows"), all);
+}
+
+#[test]
+fn only_changed_mailboxes_need_level_17() {
+    let level = |update| AccountCommand::UpdateIndex(Box::new(update)).properties().feature_level;
+    let one = vec![IndexedMailbox { id: MailboxId(1), digest: 1, counts_digest: 1 }];
+    assert_eq!(level(IndexUpdate { mailboxes: one.clone(), ..IndexUpdate::default() }), 0);
+    assert_eq!(level(IndexUpdate { changed_mailboxes: one, ..IndexUpdate::default() }), 17);
 }
 
 fn command_of(kind: u8, mailbox: MailboxId, uids: UidSet) -> MessageCommand {

@@ -83,6 +83,24 @@ async fn the_event_source_and_states_outlast_every_leader() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn new_leader_finds_the_mailboxes_as_they_were_reported() {
+    let mut site = Site::new(3).await;
+    site.user.mailbox("Junk").await;
+    for command in ["CREATE New", "DELETE Junk", "RENAME New Renamed"] {
+        site.imap.ok(command).await;
+        site.user.mailbox("INBOX").await;
+    }
+    site.append("INBOX", "", "Subject: new\r\n\r\n").await;
+    let before = site.user.ok("Mailbox/get", json!({})).await;
+    for node in site.world.names().to_vec() {
+        site.world.kill(&node).await;
+        until("a new leader", async || site.world.session(DEMO, PASSWORD).await.ok()).await;
+        assert_eq!(site.user.ok("Mailbox/get", json!({})).await, before);
+        site.world.boot(&node).await.expect("the node boots");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_change_names_its_old_state_only_if_it_is_the_only_one() {
     let mut site = Site::new(1).await;
     let id = site.append("INBOX", "", "Subject: one\r\n\r\n").await;
