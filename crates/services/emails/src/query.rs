@@ -9,9 +9,9 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use mailstore::emails::index::{Change, ChangeKind};
 use mailstore::emails::query::{
-    EmailPage, EmailQuery, Filter, QueryChanges, SortProperty, Window, window_start,
+    EmailPage, EmailQuery, Filter, KeywordScope, QueryChanges, SortProperty, Window, window_start,
 };
-use mailstore::emails::{ObjectType, State};
+use mailstore::emails::{ObjectType, SEEN, State};
 use mailstore::message::{EmailId, ThreadId};
 use mailstore::search::SearchKey;
 use mailstore::{AccountId, MailboxId, ReachedLimit, Rejection, StoreError, UidSet};
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use crate::log;
 use crate::service::{EmailService, HeldView};
-use crate::view::Newest;
+use crate::view::{ArrivalList, Newest};
 use crate::views::Viewer;
 pub(crate) use evaluation::Findings;
 use evaluation::{ContentKeys, Listing};
@@ -138,10 +138,10 @@ impl EmailService {
         let mut findings = Findings::of(query);
         let until = Instant::now() + SEARCH_TIME_MAX;
         let mut view = self.current(viewer).await?;
-        if let Some(mailbox) = listed_by_arrival(query) {
+        if let Some(list) = listed_by_arrival(query) {
             let collapses_threads = query.collapses_threads;
             let (view, Newest { ids, total, examined }) =
-                self.compute(view, move |view| view.newest(mailbox, collapses_threads, wanted)).await?;
+                self.compute(view, move |view| view.newest(list, collapses_threads, wanted)).await?;
             self.examined.fetch_add(examined as u64, Ordering::Relaxed);
             self.views.lock().resize(viewer, view.bytes());
             return Ok((view, Listing { ids, total }));
@@ -234,21 +234,29 @@ async fn are_in_place(emails: &[LocatedEmail], search: TextSearch<'_>) -> Result
     Ok(true)
 }
 
-/// Returns the mailbox, if a query lists all of it with the newest first.
-fn listed_by_arrival(query: &EmailQuery) -> Option<MailboxId> {
+/// Returns the list, if a query asks for one that a view keeps, with the newest first.
+fn listed_by_arrival(query: &EmailQuery) -> Option<ArrivalList> {
     let is_by_arrival = query
         .sort
         .iter()
         .all(|comparator| comparator.property == SortProperty::Received && comparator.is_descending);
-    let mailbox = query.filter.required_mailbox()?;
-    (is_by_arrival && admits_all_of(&query.filter, mailbox)).then_some(mailbox)
+    if is_by_arrival { narrowed(ArrivalList::default(), &query.filter) } else { None }
 }
 
-/// Returns whether a filter asks for nothing but this mailbox.
-fn admits_all_of(filter: &Filter, mailbox: MailboxId) -> bool {
+/// Returns the part of a list that a filter admits, if that is a list too.
+fn narrowed(list: ArrivalList, filter: &Filter) -> Option<ArrivalList> {
     match filter {
-        Filter::All(operands) => operands.iter().all(|operand| admits_all_of(operand, mailbox)),
-        other => *other == Filter::InMailbox(mailbox),
+        Filter::All(operands) => operands.iter().try_fold(list, narrowed),
+        Filter::InMailbox(mailbox) if list.mailbox.is_none_or(|required| required == *mailbox) => {
+            Some(ArrivalList { mailbox: Some(*mailbox), ..list })
+        }
+        Filter::None(operands) => match operands.as_slice() {
+            [Filter::Keyword(test)] if test.scope == KeywordScope::Email && test.keyword == SEEN => {
+                Some(ArrivalList { omits_seen: true, ..list })
+            }
+            _ => None,
+        },
+        _ => None,
     }
 }
 

@@ -22,8 +22,8 @@ use mailstore::mailbox::Mailbox;
 use mailstore::message::{EmailId, ThreadId};
 use mailstore::{MailboxId, ModSeq, Uid};
 
-pub(crate) use self::newest::Newest;
 use self::newest::Order;
+pub(crate) use self::newest::{ArrivalList, Newest};
 use self::shared::SharedIndex;
 use crate::query::Findings;
 
@@ -58,6 +58,8 @@ pub(crate) struct View {
     has_changed_tree: bool,
     /// The mailbox that the counts treat as Trash.
     trash: Option<MailboxId>,
+    /// The lists that a client has asked for by arrival.
+    orders: HashMap<ArrivalList, Order>,
     /// The keys of the last query that was sorted by content, for its further pages.
     pub(crate) sort_keys: Option<Findings>,
     /// What takes the place of the replicated index in the view of other users.
@@ -81,8 +83,6 @@ pub(crate) struct MailboxEntry {
     counts: Counts,
     /// The mailbox's visible messages.
     pub(crate) messages: BTreeMap<Uid, EmailId>,
-    /// Set once a client has listed the mailbox by arrival.
-    order: Option<Order>,
 }
 
 #[derive(Clone, Default)]

@@ -93,6 +93,7 @@ impl View {
         for id in gone.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.remove_copies(id, |_| true);
             self.mailboxes.remove(&id);
+            self.orders.retain(|list, _| list.mailbox != Some(id));
         }
         for (stored, is_subscribed) in present {
             let id = stored.id;
@@ -216,7 +217,6 @@ impl MailboxEntry {
             sort_order: 0,
             counts: Counts::default(),
             messages: BTreeMap::new(),
-            order: None,
         }
     }
 }

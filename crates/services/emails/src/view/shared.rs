@@ -66,6 +66,7 @@ impl View {
             recounted: former.recounted.clone(),
             changed: former.changed.clone(),
             uncounted: former.uncounted.clone(),
+            orders: former.orders.clone(),
             sort_keys: None,
             shared: Some(shared),
             ..*former

@@ -43,6 +43,23 @@ async fn page_after_an_arrival_examines_as_many_emails_in_a_large_mailbox() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn page_of_all_or_unseen_mail_examines_only_its_own_emails() {
+    let mut site = Site::new(1).await;
+    let junk = site.user.mailbox("Junk").await;
+    site.fill_junk(0..50).await;
+    let filters =
+        [json!({}), json!({ "notKeyword": "$seen" }), json!({ "inMailbox": junk, "notKeyword": "$seen" })];
+    for (next, filter) in (50..).zip(filters) {
+        site.listed(filter.clone(), false, 5).await;
+        site.fill_junk(next..next + 1).await;
+        let before = site.emails_examined();
+        let [_, total] = site.listed(filter, false, 5).await;
+        assert_eq!(total, next + 1);
+        assert_eq!(site.emails_examined() - before, 5);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn lists_and_counts_follow_changes_among_many_mailboxes() {
     let mut site = Site::new(1).await;
     site.imap.ok(&format!("CREATE {}", ["a"; 12].join("/"))).await;
@@ -54,7 +71,9 @@ async fn lists_and_counts_follow_changes_among_many_mailboxes() {
     let mailboxes = [site.user.mailbox("Junk").await, site.user.mailbox("Other").await];
     for (command, totals) in [
         ("STORE 9 +FLAGS (\\Flagged)", [20, 0]),
+        ("STORE 2:11 +FLAGS (\\Seen)", [20, 0]),
         ("COPY 1:5 Other", [20, 5]),
+        ("STORE 4:7 -FLAGS (\\Seen)", [20, 5]),
         ("COPY 3:4 Junk", [20, 5]),
         ("MOVE 10:12 Other", [17, 8]),
         ("RENAME Other Renamed", [17, 8]),
@@ -66,10 +85,18 @@ async fn lists_and_counts_follow_changes_among_many_mailboxes() {
         for (mailbox, total) in mailboxes.iter().zip(totals) {
             let got = site.user.ok("Mailbox/get", json!({ "ids": [mailbox] })).await;
             assert_eq!(got["list"][0]["totalEmails"], total, "{command}");
-            for collapses_threads in [false, true] {
-                let kept = site.listed(json!({ "inMailbox": mailbox }), collapses_threads, 12).await;
-                let filtered = json!({ "inMailbox": mailbox, "minSize": 1 });
-                assert_eq!(kept, site.listed(filtered, collapses_threads, 12).await, "{command}");
+            for filter in [
+                json!({ "inMailbox": mailbox }),
+                json!({ "inMailbox": mailbox, "notKeyword": "$seen" }),
+                json!({ "notKeyword": "$seen" }),
+                json!({}),
+            ] {
+                let mut scanned = filter.clone();
+                scanned["minSize"] = json!(1);
+                for collapses_threads in [false, true] {
+                    let kept = site.listed(filter.clone(), collapses_threads, 12).await;
+                    assert_eq!(kept, site.listed(scanned.clone(), collapses_threads, 12).await, "{command}");
+                }
             }
         }
     }
