@@ -18,7 +18,7 @@ use crate::context::Location;
 use crate::error::{CompileErrors, DIAGNOSTICS_MAX, Diagnostic, located};
 use crate::extension::{Extension, Extensions};
 use crate::options::Options;
-use crate::program::{Action, Block, Command, Include, Test, TestKind};
+use crate::program::{Action, Block, Command, Include, Test, TestKind, Text};
 use crate::syntax::{Literal, Node, parse};
 
 /// A compiled script, which can be run any number of times.
@@ -30,7 +30,7 @@ pub struct Script {
     /// The number of local variables.
     pub(crate) variables: usize,
     includes: Vec<(Location, String)>,
-    has_mailboxexists: bool,
+    tested_mailboxes: Option<Vec<String>>,
     regex_bytes: usize,
 }
 
@@ -59,7 +59,7 @@ impl Script {
             extensions: compiler.enabled,
             variables: compiler.variables.len(),
             includes: compiler.includes,
-            has_mailboxexists: compiler.has_mailboxexists,
+            tested_mailboxes: compiler.tested_mailboxes,
             regex_bytes: compiler.regex_bytes_kept,
         })
     }
@@ -74,9 +74,9 @@ impl Script {
         &self.includes
     }
 
-    /// Returns whether the script has the test `mailboxexists`. Most that require "mailbox" only use `:create`.
-    pub fn has_mailboxexists(&self) -> bool {
-        self.has_mailboxexists
+    /// Returns the names that the script tests with `mailboxexists`, or `None` if a name depends on a variable.
+    pub fn tested_mailboxes(&self) -> Option<&[String]> {
+        self.tested_mailboxes.as_deref()
     }
 
     /// Returns the source size in bytes.
@@ -105,7 +105,7 @@ pub(crate) struct Compiler<'o> {
     /// The names of the enclosing loops (RFC 5703 §3).
     loops: Vec<Option<String>>,
     includes: Vec<(Location, String)>,
-    has_mailboxexists: bool,
+    tested_mailboxes: Option<Vec<String>>,
     commands_left: usize,
     regex_bytes_left: usize,
     /// The memory of the expressions themselves. Their limit also counts what a match needs.
@@ -125,7 +125,7 @@ impl<'o> Compiler<'o> {
             variables: Variables::default(),
             loops: Vec::new(),
             includes: Vec::new(),
-            has_mailboxexists: false,
+            tested_mailboxes: Some(Vec::new()),
             commands_left: options.commands_max,
             regex_bytes_left: options.regex_bytes_max,
             regex_bytes_kept: 0,
@@ -254,6 +254,18 @@ impl<'o> Compiler<'o> {
             Err(diagnostic) => return Err(diagnostic),
         };
         Ok(Test { span: node.span.clone(), needs, what })
+    }
+
+    fn record_tested_mailboxes(&mut self, names: &[Text]) {
+        for name in names {
+            let Some(name) = name.constant() else {
+                self.tested_mailboxes = None;
+                return;
+            };
+            if let Some(tested) = &mut self.tested_mailboxes {
+                tested.push(String::from_utf8_lossy(name).into_owned());
+            }
+        }
     }
 
     fn includes(&mut self, include: &Include) {

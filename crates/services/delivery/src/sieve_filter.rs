@@ -184,7 +184,7 @@ impl SieveFilter {
         let included = self.included(incoming.owner(), &scripts, failed).await?;
         let _permit = self.reserve_budget(incoming.content.size).await?;
         let message = incoming.bytes(0, incoming.content.size).await?;
-        let known = Prefetched::read(incoming, &scripts).await?;
+        let known = self.prefetch(incoming, &scripts, &included).await?;
         let usual = known.usual.clone();
         let mut context = self.context(incoming, message, &account, known).await?;
         context.included = included;
@@ -334,7 +334,7 @@ impl SieveFilter {
             annotations: known.annotations,
             tracking: TrackingLookup::of(incoming.store, incoming.account),
             included: BTreeMap::new(),
-            site: self.site.current(),
+            site: known.site,
             scanner_headers: self.options.scanner_headers.clone(),
             message,
             trigger: None,

@@ -85,8 +85,9 @@ impl Compiler<'_> {
                 matcher: self.matcher(&mut arguments)?,
             },
             "mailboxexists" => {
-                self.has_mailboxexists = true;
-                ExternalTest::MailboxExists(arguments.next_list("a list of mailbox names", self)?)
+                let names = arguments.next_list("a list of mailbox names", self)?;
+                self.record_tested_mailboxes(&names);
+                ExternalTest::MailboxExists(names)
             }
             "mailboxidexists" => {
                 ExternalTest::MailboxIdExists(arguments.next_list("a list of mailbox IDs", self)?)

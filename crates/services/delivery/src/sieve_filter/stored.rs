@@ -19,7 +19,6 @@ use mailstore_engine::read;
 use sieve::{Envelope, Extension, Extensions, ImapEvent, Script};
 
 use super::decide::DecisionBuilder;
-use super::prefetch::Prefetched;
 use super::site::NamedScript;
 use super::{RunResult, SieveFilter, environment};
 use crate::decision::Decision;
@@ -210,7 +209,7 @@ impl SieveFilter {
     ) -> Result<ScriptResult, StoreError> {
         let _permit = self.reserve_budget(incoming.content.size).await?;
         let message = incoming.bytes(0, incoming.content.size).await?;
-        let known = Prefetched::read(incoming, &script_set.scripts).await?;
+        let known = self.prefetch(incoming, &script_set.scripts, &script_set.included).await?;
         let envelope = envelope_of(&message, &incoming.envelope.recipient);
         let mut context = self.context(incoming, message, &script_set.account, known).await?;
         context.included.clone_from(&script_set.included);
