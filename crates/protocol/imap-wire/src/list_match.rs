@@ -66,6 +66,17 @@ impl Pattern {
         self.run(name.chars().chain([self.delimiter])).iter().any(|reached| *reached)
     }
 
+    /// Returns the text before the first wildcard, with which every matching name starts.
+    pub fn literal_prefix(&self) -> String {
+        self.tokens
+            .iter()
+            .map_while(|token| match token {
+                Token::Literal(character) => Some(*character),
+                Token::Level | Token::Any => None,
+            })
+            .collect()
+    }
+
     /// Returns the positions reached after all of `characters`.
     fn run(&self, characters: impl Iterator<Item = char>) -> Reached {
         let mut states: Reached = std::iter::repeat_n(false, self.tokens.len() + 1).collect();

@@ -68,10 +68,15 @@ impl ListQuery {
         nodes.iter().filter_map(|(name, node)| self.listed(name, node)).collect()
     }
 
-    /// Builds a node for every name and ancestor, propagating descendant information upwards.
+    /// Builds a node for every name that may be listed and its ancestors, propagating descendant information upwards.
     fn nodes<'a>(&self, tree: &'a ShownTree<'_>) -> BTreeMap<&'a str, Node<'a>> {
         let mut nodes: BTreeMap<&str, Node<'_>> = BTreeMap::new();
+        let prefixes: Vec<String> = self.patterns.iter().map(Pattern::literal_prefix).collect();
         for (name, entry) in &tree.entries {
+            // A matching name starts with a prefix, and so do the descendants that its attributes depend on.
+            if !prefixes.iter().any(|prefix| name.starts_with(prefix.as_str())) {
+                continue;
+            }
             nodes.entry(name).or_default().entry = Some(entry);
             let selected = self.selects(entry);
             let exists = entry.mailbox.is_some();
@@ -182,6 +187,18 @@ mod tests {
         check(&names, "%", ALL, &["INBOX", "a+"]);
         check(&names, "a/%", ALL, &["a/b+"]);
         check(&names, "inbox", ALL, &["INBOX"]);
+    }
+
+    #[test]
+    fn narrow_pattern_builds_no_nodes_for_other_names() {
+        let names = ["INBOX", "INBOX/x", "a/b/c!", "a/d", "e", "e/f"];
+        check(&names, "inbox", ALL, &["INBOX+"]);
+        check(&names, "a/b", ALL, &["a/b-+"]);
+        check(&names, "a/b", RECURSIVE, &["a/b-+?"]);
+        let wanted = ListQuery { patterns: vec![Pattern::new("a/b").unwrap()], selection: ALL };
+        let tree = tree(&names);
+        let tree = ShownTree::new(&tree, &NameStyle::default());
+        assert_eq!(wanted.nodes(&tree).into_keys().collect::<Vec<_>>(), ["a", "a/b", "a/b/c"]);
     }
 
     #[test]
