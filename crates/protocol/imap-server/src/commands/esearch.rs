@@ -1,6 +1,6 @@
 //! ESEARCH (RFC 7377): SEARCH in mailboxes that need not be selected.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +31,9 @@ use crate::session::sequence_map::SequenceMap;
 
 /// Maximum number of non-empty mailboxes that one command searches.
 const MAILBOXES_MAX: usize = 2000;
+
+/// Maximum number of named mailboxes that are looked up one by one. For more, the whole tree is read.
+const SINGLE_LOOKUPS_MAX: usize = 4;
 
 /// Deadline for starting on the last mailbox. Each mailbox gets the time limit of a separate SEARCH.
 const TIME_MAX: Duration = Duration::from_secs(120);
@@ -152,6 +155,13 @@ impl SearchScope<'_> {
             .iter()
             .filter_map(|source| Mailboxes::new(source, connection.name_style()))
             .collect();
+        if !self.sources.iter().any(MailboxFilter::is_selected)
+            && let Some(names) = few_names(&filters)
+        {
+            let mut targets = connection.in_progress(self.own_named(&own, names)).await??;
+            self.add_named(connection, &mut targets).await?;
+            return Ok((targets, true));
+        }
         // Explicitly named mailboxes are looked up individually.
         let mut listed = filters.iter().filter(|filter| !matches!(filter, Mailboxes::Named(_)));
         let needs_others = listed.any(|filter| filter.include_others(self.others));
@@ -167,6 +177,26 @@ impl SearchScope<'_> {
         self.add_selected(connection, &mut targets).await?;
         self.add_named(connection, &mut targets).await?;
         Ok((targets, visible.is_complete()))
+    }
+
+    /// Looks up the user's own mailboxes with these names, without reading the tree.
+    async fn own_named(
+        &self,
+        own: &Arc<AccountHandle>,
+        names: BTreeSet<MailboxName>,
+    ) -> Result<Targets, StoreError> {
+        let mut targets = Targets::new();
+        for name in names {
+            let location = MailboxLocation { store: Arc::clone(own), name: name.clone(), level: None };
+            let access = match location.access().await {
+                Err(StoreError::Rejected(Rejection::NoSuchMailbox)) => continue,
+                access => access?,
+            };
+            if let Some(target) = self.target(location, access.mailbox, access.rights) {
+                targets.insert(name, target);
+            }
+        }
+        Ok(targets)
     }
 
     fn among(&self, visible: &VisibleMailboxes, filters: &[Mailboxes]) -> Targets {
@@ -242,6 +272,16 @@ impl SearchScope<'_> {
             is_selected || mailbox.is_virtual || (mailbox.messages > 0 && rights.contains(Rights::READ));
         has_messages.then_some(Target { mailbox, store: location.store, is_selected })
     }
+}
+
+/// Returns the names in the filters, if the filters only name mailboxes, and few enough to look them up one by one.
+fn few_names(filters: &[Mailboxes]) -> Option<BTreeSet<MailboxName>> {
+    let mut all = BTreeSet::new();
+    for filter in filters {
+        let Mailboxes::Named(names) = filter else { return None };
+        all.extend(names.iter().cloned());
+    }
+    (all.len() <= SINGLE_LOOKUPS_MAX).then_some(all)
 }
 
 /// The message sets that search keys can refer to in an unselected mailbox.
