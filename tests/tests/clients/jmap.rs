@@ -148,3 +148,33 @@ fn search_finds_what_a_reader_sees_with_and_without_the_index() {
     }
     assert!(imap.ok("SEARCH BODY table").lines().concat().contains("SEARCH 2"));
 }
+
+#[test]
+fn word_search_uses_the_index_only_after_several_small_mailboxes() {
+    let server = Server::start_with(ServerOptions::default());
+    let mut imap = Imap::login(server.access());
+    imap.append_all("INBOX", &vec![b"Subject: Other\r\n\r\nMore\r\n".to_vec(); 640]);
+    let mailboxes = ["One", "Two", "Three", "Four"];
+    for mailbox in mailboxes {
+        imap.ok(format!("CREATE {mailbox}"));
+        imap.append_all(
+            mailbox,
+            &["hay", "needle"].map(|text| format!("Subject: Few\r\n\r\n{text}\r\n").into_bytes()),
+        );
+    }
+    let indexed_searches =
+        || watch::metric(&server, "facteur_text_search_duration_seconds_count{index=\"used\"}");
+    imap.ok("SELECT INBOX");
+    wait::until("the index", || {
+        imap.ok("SEARCH BODY absent");
+        (indexed_searches()? > 0.0 && watch::metric(&server, "facteur_text_index_waiting")? < 1.0)
+            .then_some(())
+    });
+    let before = indexed_searches().expect("a count");
+    // In this account, a query of the index costs as much as scanning five messages.
+    for (mailbox, with_index) in mailboxes.into_iter().zip([0.0, 0.0, 1.0, 2.0]) {
+        imap.ok(format!("SELECT {mailbox}"));
+        assert!(imap.ok("SEARCH FUZZY BODY needle").lines().concat().contains("SEARCH 2"), "{mailbox}");
+        assert_eq!(indexed_searches(), Some(before + with_index), "{mailbox}");
+    }
+}

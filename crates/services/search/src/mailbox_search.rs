@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use account_store::{GroupContent, JointWait, Listed, Owner, ScanKind, SummaryForm};
+use fts::IndexQuery;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use mailstore::ids::{MailboxId, ModSeq};
@@ -29,7 +30,7 @@ use crate::matcher::Matcher;
 use crate::order::SortForm;
 use crate::service::SearchService;
 use crate::text::casemap;
-use crate::text_indexes::SCANS_PER_COMMIT;
+use crate::text_indexes::{SCANS_PER_COMMIT, TextIndexes};
 use candidates::Candidates;
 
 /// Number of messages prefiltered per row query.
@@ -44,6 +45,9 @@ const CONCURRENT_BATCHES: usize = 2;
 /// Minimum number of messages that a query of the full-text index must serve. Fewer are scanned as quickly, unless the
 /// index's response is cached.
 const INDEX_QUERY_MESSAGES_MIN: u64 = 500;
+
+/// The index tests the words of about this many messages in the time that a scan of one message takes.
+const INDEXED_MESSAGES_PER_SCAN: u64 = 128;
 
 impl SearchService {
     /// Searches a mailbox that the caller may read, and sorts the matches if the program asks for it.
@@ -186,7 +190,7 @@ impl MailboxSearch<'_> {
         let began = Instant::now();
         let Candidates { mut matcher, mailbox, states, index_scope } =
             self.candidates(key, comparator, within).await?;
-        let used_index = self.consult_index(&mut matcher, index_scope).await;
+        let used_index = self.consult_index(&mut matcher, states.len() as u64, index_scope).await;
         let matcher = Arc::new(matcher);
         let size = if matcher.reads_bodies() { BATCH_MESSAGES } else { BATCH_SUMMARIES };
         let waits = JointWait::new(CONCURRENT_BATCHES);
@@ -220,9 +224,27 @@ impl MailboxSearch<'_> {
         self.service.store.has_packs(self.group, self.account).await == Ok(true)
     }
 
-    /// Gives the matcher the full-text index's response, if that pays off for this many messages. Returns whether any
-    /// message of the account is indexed.
-    async fn consult_index(&self, matcher: &mut Matcher, messages: u64) -> bool {
+    /// Returns whether scanning the candidates costs less than querying the index, whose response would serve `scope` messages.
+    fn prefers_scan(
+        &self,
+        indexes: &TextIndexes,
+        queries: &[IndexQuery],
+        candidates: u64,
+        scope: u64,
+    ) -> bool {
+        if scope < INDEX_QUERY_MESSAGES_MIN {
+            return true;
+        }
+        if !queries.iter().any(IndexQuery::scans_words) {
+            return false;
+        }
+        let scans_per_query = (scope / INDEXED_MESSAGES_PER_SCAN).min(INDEX_QUERY_MESSAGES_MIN);
+        indexes.count_scans(self.account, queries, candidates) < scans_per_query
+    }
+
+    /// Gives the matcher the full-text index's response, if that is cached or [pays off](Self::prefers_scan). Returns
+    /// whether any message of the account is indexed.
+    async fn consult_index(&self, matcher: &mut Matcher, candidates: u64, scope: u64) -> bool {
         let queries = matcher.queries().to_vec();
         let group = self.group;
         let account = self.account;
@@ -235,7 +257,9 @@ impl MailboxSearch<'_> {
         let lookup = match indexes.cached_response(group, account, &queries) {
             Some(lookup) => lookup,
             // A scan of offloaded mail would download it.
-            None if messages < INDEX_QUERY_MESSAGES_MIN && !self.has_packs().await => return false,
+            None if self.prefers_scan(&indexes, &queries, candidates, scope) && !self.has_packs().await => {
+                return false;
+            }
             None => {
                 let ask = move || indexes.lookup(group, account, &queries);
                 match self.service.store.search_pool().run(self.account, ask).await {

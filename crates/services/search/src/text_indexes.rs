@@ -9,6 +9,7 @@ mod compaction;
 mod deferred;
 mod queue;
 mod response_cache;
+mod scan_counts;
 mod stats;
 #[cfg(test)]
 mod tests;
@@ -37,6 +38,7 @@ use compaction::CompactionState;
 use deferred::DeferredMessages;
 use queue::Queue;
 use response_cache::ResponseCache;
+use scan_counts::ScanCounts;
 use stats::IndexStats;
 
 pub(crate) use deferred::SCANS_PER_COMMIT;
@@ -66,6 +68,7 @@ pub struct TextIndexes {
     stats: Mutex<IndexStats>,
     complete_accounts: Mutex<CompleteAccounts>,
     responses: Mutex<ResponseCache>,
+    scan_counts: Mutex<ScanCounts>,
     deferred: Mutex<DeferredMessages>,
     waiting: Mutex<Waiting>,
     arrived: Notify,
@@ -125,6 +128,7 @@ impl TextIndexes {
             stats: Mutex::default(),
             complete_accounts: Mutex::default(),
             responses: Mutex::default(),
+            scan_counts: Mutex::default(),
             deferred: Mutex::default(),
             waiting: Mutex::new(Waiting {
                 searched: Queue::new(WAITING_MAX),
@@ -178,6 +182,12 @@ impl TextIndexes {
         queries: &[IndexQuery],
     ) -> Option<Arc<IndexLookup>> {
         self.responses.lock().find((group, account), queries)
+    }
+
+    /// Counts messages that a search would scan without the index, and returns their sum over the recent searches with
+    /// the same queries.
+    pub(crate) fn count_scans(&self, account: AccountId, queries: &[IndexQuery], messages: u64) -> u64 {
+        self.scan_counts.lock().add(account, queries, messages)
     }
 
     /// Queues messages that a search had to scan.

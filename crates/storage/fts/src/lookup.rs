@@ -113,6 +113,15 @@ impl IndexQuery {
             Wanted::Word(_) => true,
         }
     }
+
+    /// Returns whether a lookup has to test every word of the account.
+    #[must_use]
+    pub fn scans_words(&self) -> bool {
+        match &self.wanted {
+            Wanted::Grams(_) => false,
+            Wanted::Word(_) => true,
+        }
+    }
 }
 
 /// The result of a lookup, for the messages of one account.
