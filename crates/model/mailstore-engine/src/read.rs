@@ -44,7 +44,7 @@ pub use annotation::{annotations, annotations_of_others};
 pub use blobs::{holds_message, live_blobs, state_hash};
 pub use changes::{changes, expunged, mailbox, mailbox_summary, mailbox_tree};
 pub use changes::{mailboxes, names_where};
-pub use counted::{CountedFlag, counted_states};
+pub use counted::{CountedFlag, changed_states, counted_states};
 pub use domain::{
     domain, domain_addresses, domain_links, domain_members, domain_survey, has_address_index, named_domains,
 };

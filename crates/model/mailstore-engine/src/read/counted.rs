@@ -1,7 +1,9 @@
-//! The messages that a mailbox counts by their flags. The count tells when all of them have been found.
+//! The messages that a mailbox's row helps to find: its counts of flags tell when all have been found, and its list of
+//! changed blocks tells where to look.
 
+use mailstore::error::DecodeError;
 use mailstore::flags::{FlagBits, SystemFlag};
-use mailstore::ids::MailboxId;
+use mailstore::ids::{MailboxId, ModSeq};
 use mailstore::mailbox::Mailbox;
 use mailstore::message::MessageState;
 use mailstore::query::MailboxRef;
@@ -9,7 +11,7 @@ use mailstore::uid_set::UidSet;
 
 use super::ReadError;
 use super::changes::{mailbox_row, scan};
-use crate::layout::hot::HotBlock;
+use crate::layout::hot::{HotBlock, HotHeader};
 use crate::layout::latest_changes::LatestChanges;
 use crate::layout::{block, key};
 use crate::rows::ReadRows;
@@ -77,5 +79,40 @@ pub fn counted_states(
         }
     }
     states.retain(|state| uids.contains(state.uid));
+    Ok(states)
+}
+
+/// Returns the existing messages among `uids` that have changed after `since`, ascending by UID. Reads only the changed
+/// blocks if the mailbox still lists them, and otherwise the header of each block.
+pub fn changed_states(
+    rows: &dyn ReadRows,
+    id: MailboxId,
+    since: ModSeq,
+    uids: &UidSet,
+) -> Result<Vec<MessageState>, ReadError> {
+    let Some(row) = mailbox_row(rows, &MailboxRef::Id(id))? else {
+        return Ok(Vec::new());
+    };
+    let is_match = |state: &MessageState| state.modseq > since && uids.contains(state.uid);
+    let mut states = Vec::new();
+    if since >= row.mailbox.expunge_floor
+        && let Some(blocks) = row.changed_blocks.and_then(|blocks| blocks.after(since))
+    {
+        for block in blocks {
+            let value = rows.get(&key::hot(id, block))?.ok_or(DecodeError::Missing("changed block"))?;
+            states.extend(HotBlock::decode(block, &value)?.states.into_iter().filter(is_match));
+        }
+        return Ok(states);
+    }
+    for (first, last) in block::runs(uids) {
+        scan(rows, &key::hot_blocks(id, first, last), &mut |key, value| {
+            if HotHeader::peek(value)?.highest > since {
+                states.extend(
+                    HotBlock::decode(key::block_in(key)?, value)?.states.into_iter().filter(is_match),
+                );
+            }
+            Ok(true)
+        })?;
+    }
     Ok(states)
 }

@@ -41,8 +41,12 @@ impl MailboxSearch<'_> {
             let reference = MailboxRef::Id(id);
             let mailbox = read::mailbox(rows, &reference)?.ok_or(Rejection::NoSuchMailbox)?;
             let matcher = Matcher::new(&key, comparator, &mailbox.keywords);
+            let changed_after = since.max(matches_changed_after(&key));
             let mut states = match rarest_flag(&key, &mailbox) {
                 Some(flag) => read::counted_states(rows, id, flag, &within)?,
+                None if changed_after > ModSeq::ZERO => {
+                    read::changed_states(rows, id, changed_after, &within)?
+                }
                 None => read::present_states(rows, id, &within)?,
             };
             states.retain(|state| state.modseq > since && !matcher.excludes(state));
@@ -73,5 +77,14 @@ fn rarest_flag(key: &SearchKey, mailbox: &Mailbox) -> Option<CountedFlag> {
             Some(CountedFlag::Unseen)
         }
         _ => None,
+    }
+}
+
+/// Returns a modification sequence after which every match has changed (RFC 7162 §3.1.5).
+fn matches_changed_after(key: &SearchKey) -> ModSeq {
+    match key {
+        SearchKey::And(keys) => keys.iter().map(matches_changed_after).max().unwrap_or(ModSeq::ZERO),
+        SearchKey::ModSeq(modseq) => ModSeq(modseq.0.saturating_sub(1)),
+        _ => ModSeq::ZERO,
     }
 }

@@ -94,6 +94,10 @@ async fn keys_on_state_and_record() {
     check(SearchKey::ModSeq(ModSeq(1)), &[1, 2, 3]).await;
     let last = everything(&session, "INBOX").await.mailbox.highest_modseq;
     check(SearchKey::ModSeq(last), &[3]).await;
+    check(SearchKey::ModSeq(ModSeq(last.0 + 1)), &[]).await;
+    check(SearchKey::And(vec![SearchKey::ModSeq(ModSeq(0)), SearchKey::ModSeq(last)]), &[3]).await;
+    check(SearchKey::Or(Box::new((seen(), SearchKey::ModSeq(last)))), &[1, 3]).await;
+    check(SearchKey::Not(Box::new(SearchKey::ModSeq(last))), &[1, 2]).await;
     let parts = mailstore::query::MessageParts::default();
     let second = session.messages(mailbox, uids(&[2]), parts).await.expect("a message");
     let email = second[0].record.email_id;

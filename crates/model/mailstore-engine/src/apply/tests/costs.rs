@@ -91,6 +91,10 @@ fn changes_and_expunge_read_as_many_rows_in_a_large_mailbox() {
             let changes = read::changes(rows, &MailboxRef::Id(inbox.id), inbox.highest_modseq);
             assert_eq!(changes.expect("intact rows").expect("INBOX").changed.len(), 2);
         });
+        let changed = fixture.reads_of_query(|rows| {
+            let changed = read::changed_states(rows, inbox.id, inbox.highest_modseq, &all_uids());
+            assert_eq!(changed.expect("intact rows").len(), 2);
+        });
         let unseen = fixture.reads_of_query(|rows| {
             let unseen = read::counted_states(rows, inbox.id, CountedFlag::Unseen, &all_uids());
             assert_eq!(unseen.expect("intact rows").len(), 1);
@@ -98,7 +102,7 @@ fn changes_and_expunge_read_as_many_rows_in_a_large_mailbox() {
         let expunge = Command::Message(MessageCommand::Expunge { mailbox: inbox.id, uids: None });
         let expunge = fixture.reads_of_command(expunge.with_undelete(&SelfServicePolicy::default()));
         assert_eq!(fixture.find("INBOX").expect("INBOX").messages, count - 1);
-        [changes, unseen, expunge]
+        [changes, changed, unseen, expunge]
     };
     assert_eq!(reads(640, true), reads(6_400, true));
     assert!(reads(6_400, false).iter().all(|rows| *rows > 90));
@@ -237,6 +241,13 @@ proptest! {
                 prop_assert_eq!(changes(&hinted), changes(&plain));
             }
             let all = read::present_states(&plain.rows, id, &all_uids()).expect("intact rows");
+            let some = UidSet::range(Uid::MIN, Uid::new(1_000).expect("nonzero"));
+            for since in modseqs.iter().rev().step_by(2).take(7) {
+                let expected: Vec<_> =
+                    all.iter().filter(|state| state.modseq > *since && some.contains(state.uid)).copied().collect();
+                let found = read::changed_states(&hinted.rows, id, *since, &some).expect("intact rows");
+                prop_assert_eq!(found, expected);
+            }
             for (counted, flag, is_set) in
                 [(CountedFlag::Deleted, SystemFlag::Deleted, true), (CountedFlag::Unseen, SystemFlag::Seen, false)]
             {
