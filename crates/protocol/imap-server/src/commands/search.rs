@@ -4,6 +4,7 @@
 mod context;
 mod extended;
 mod filters;
+mod known;
 mod program;
 mod saved;
 mod text;
@@ -194,6 +195,11 @@ async fn find(connection: &mut Connection, searching: &mut SearchRequest) -> Res
         order: searching.order.clone(),
         relevancy: search.returns.is_some_and(|returns| returns.relevancy),
     };
+    if let Some(uids) = known::known_matches(connection, &program).await? {
+        let matched =
+            SearchMatches { results: Results::new(uids, None), modseq: None, relevancy: Vec::new() };
+        return Ok(SearchOutcome { matched, cut, completion: Completion::ok("Searched") });
+    }
     let store = connection.store()?;
     let asked = query(&store, mailbox, &program, search);
     let matched = connection.in_progress(asked).await??;

@@ -193,6 +193,30 @@ async fn search_reports_concurrent_expunge() {
     }
 }
 
+/// The expunge commits with the next search in the storage, so it also shows which commands need none.
+#[tokio::test(start_paused = true)]
+async fn search_from_known_uids_omits_expunged_messages() {
+    let server = Server::local();
+    let mut peer = server.selected().await;
+    append(&mut peer, "a").await;
+    for _ in 0..11 {
+        assert!(is_ok(&peer.command("c", "COPY 1:* INBOX").await));
+    }
+    assert!(is_ok(&peer.command("d", "STORE 2048 +FLAGS (\\Deleted)").await));
+    for (key, count) in [("UNDELETED", 2047), ("2:* UNDELETED", 2046), ("UNDELETED DRAFT", 0)] {
+        let done = peer.command("s", &format!("SEARCH RETURN (COUNT) {key}")).await;
+        assert!(done.iter().any(|line| line.ends_with(&format!(" COUNT {count}"))), "{key}: {done:?}");
+    }
+    server
+        .store
+        .race_next_search(Command::Message(MessageCommand::Expunge { mailbox: MailboxId(1), uids: None }));
+    for (key, count, has_code) in [("ALL", 2048, false), ("UNDELETED", 2047, true), ("ALL", 2047, true)] {
+        let done = peer.command("s", &format!("SEARCH RETURN (COUNT) {key}")).await;
+        assert!(done.iter().any(|line| line.ends_with(&format!(" COUNT {count}"))), "{key}: {done:?}");
+        assert_eq!(tagged(&done).starts_with("s OK [EXPUNGEISSUED]"), has_code, "{key}: {done:?}");
+    }
+}
+
 /// RFC 2180 §4.4: the expunge commits after the command has checked its messages and before its own entry.
 #[tokio::test(start_paused = true)]
 async fn copy_and_move_by_sequence_number_fail_on_concurrent_expunge() {
