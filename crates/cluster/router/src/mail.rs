@@ -57,8 +57,12 @@ impl Mail for Router {
         .await
     }
 
-    async fn mailbox_tree(&self, caller: &Caller) -> Result<Arc<MailboxTree>, StoreError> {
-        self.for_read(caller, |node| async move { node.mailbox_tree(caller).await }).await
+    async fn mailbox_tree(
+        &self,
+        caller: &Caller,
+        prefix: Option<&str>,
+    ) -> Result<Arc<MailboxTree>, StoreError> {
+        self.for_read(caller, |node| async move { node.mailbox_tree(caller, prefix).await }).await
     }
 
     async fn quota(&self, caller: &Caller) -> Result<Quota, StoreError> {

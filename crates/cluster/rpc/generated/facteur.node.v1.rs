@@ -55,6 +55,9 @@ pub struct Empty {}
 pub struct CallerRequest {
     #[prost(message, optional, tag = "1")]
     pub caller: ::core::option::Option<Caller>,
+    /// Only for MailboxTree: the node may omit names that do not start with this, but keeps `a` for `a/`. 0.6.0 ignores it.
+    #[prost(string, optional, tag = "2")]
+    pub name_prefix: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EncodedResponse {

@@ -178,8 +178,18 @@ messages! {
     () [()] => Empty {};
 }
 
+/// Only `mailbox_tree` has a prefix, and its row lists both fields.
+impl<T: Wire<Option<proto::Caller>>> Wire<proto::CallerRequest> for T {
+    fn to_wire(&self) -> proto::CallerRequest {
+        proto::CallerRequest { caller: <T as Wire<Option<proto::Caller>>>::to_wire(self), name_prefix: None }
+    }
+
+    fn from_wire(wire: proto::CallerRequest) -> Result<Self, DecodeError> {
+        <T as Wire<Option<proto::Caller>>>::from_wire(wire.caller)
+    }
+}
+
 wrappers! {
-    CallerRequest { caller: Option<proto::Caller> };
     EncodedResponse { encoded: Bytes };
     SubmitResponse { encoded_reply: Bytes };
 }

@@ -42,7 +42,7 @@ pub use account::{
 };
 pub use annotation::{annotations, annotations_of_others};
 pub use blobs::{holds_message, live_blobs, state_hash};
-pub use changes::{changes, expunged, mailbox, mailbox_summary, mailbox_tree};
+pub use changes::{changes, expunged, mailbox, mailbox_summary, mailbox_tree, mailbox_tree_with_prefix};
 pub use changes::{mailboxes, names_where};
 pub use counted::{CountedFlag, changed_states, counted_states};
 pub use domain::{

@@ -203,8 +203,16 @@ impl AccountHandle {
     }
 
     pub(crate) async fn mailbox_tree(&self) -> Result<Arc<MailboxTree>, StoreError> {
+        self.mailbox_tree_with_prefix(None).await
+    }
+
+    /// Returns a tree that may lack the names outside `prefix`, and must then not be cached.
+    pub(crate) async fn mailbox_tree_with_prefix(
+        &self,
+        prefix: Option<&str>,
+    ) -> Result<Arc<MailboxTree>, StoreError> {
         let mail = &self.services.mail;
-        self.call("mailbox_tree", |caller| async move { mail.mailbox_tree(&caller).await }).await
+        self.call("mailbox_tree", |caller| async move { mail.mailbox_tree(&caller, prefix).await }).await
     }
 
     pub(crate) async fn quota(&self) -> Result<Quota, StoreError> {

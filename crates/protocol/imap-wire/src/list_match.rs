@@ -66,6 +66,11 @@ impl Pattern {
         self.run(name.chars().chain([self.delimiter])).iter().any(|reached| *reached)
     }
 
+    /// Returns whether the pattern has no wildcard.
+    pub fn is_literal(&self) -> bool {
+        self.literals == self.tokens.len()
+    }
+
     /// Returns the text before the first wildcard, with which every matching name starts.
     pub fn literal_prefix(&self) -> String {
         self.tokens

@@ -229,6 +229,6 @@ impl User {
 
     async fn tree(&self) -> Result<Arc<MailboxTree>, StoreError> {
         let mail = &self.service.parts.mail;
-        self.call("mailbox_tree", |caller| async move { mail.mailbox_tree(&caller).await }).await
+        self.call("mailbox_tree", |caller| async move { mail.mailbox_tree(&caller, None).await }).await
     }
 }

@@ -55,10 +55,16 @@ impl Mail for Node {
         self.submit_command(caller, request, command, contents, Guard::default()).await
     }
 
-    async fn mailbox_tree(&self, caller: &Caller) -> Result<Arc<MailboxTree>, StoreError> {
+    async fn mailbox_tree(
+        &self,
+        caller: &Caller,
+        prefix: Option<&str>,
+    ) -> Result<Arc<MailboxTree>, StoreError> {
         self.store.authorise(caller, Right::Read).await?;
-        let tree =
-            self.store.read_account(caller.owner, |rows| read::mailbox_tree(rows).map_err(StoreError::from));
+        let prefix = prefix.unwrap_or_default().to_owned();
+        let tree = self.store.read_account(caller.owner, move |rows| {
+            read::mailbox_tree_with_prefix(rows, &prefix).map_err(StoreError::from)
+        });
         let mut tree = tree.await?;
         if !tree.memberships.is_empty() {
             let all = self.store.memberships(caller.owner).await?.into_iter();

@@ -175,7 +175,7 @@ async fn restore(service: BackupService, original: Address, number: usize) -> Re
 
 async fn dump(world: &World, address: &Address) -> Result<Dump, StoreError> {
     let session = world.session(address.as_str(), PASSWORD).await?;
-    let tree = session.router.mailbox_tree(&session.caller).await?;
+    let tree = session.router.mailbox_tree(&session.caller, None).await?;
     let mut dump = Dump::new();
     for mailbox in tree.entries.iter().filter_map(|entry| entry.mailbox.as_ref()) {
         for message in session.changes(MailboxRef::Id(mailbox.id), ModSeq::ZERO).await?.changed {

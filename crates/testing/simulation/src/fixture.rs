@@ -58,7 +58,7 @@ impl Fixture {
             self.world.router().account_set_limits(&selector, limits.into()).await?;
         }
         let session = self.world.session(address.as_str(), PASSWORD).await?;
-        let tree = session.router.mailbox_tree(&session.caller).await?;
+        let tree = session.router.mailbox_tree(&session.caller, None).await?;
         let mut model = model_of(&tree, limits.unwrap_or_default());
         model.awaits_deleted_mail = self.world.first().options.node.undelete.retention.is_some();
         self.history.lock().begin(account, model);

@@ -106,7 +106,7 @@ impl<'a> Workload<'a> {
 
     async fn open(&self, number: usize) -> Result<(Session, MailboxId), StoreError> {
         let session = self.world.session(&address(number), PASSWORD).await?;
-        let tree = session.router.mailbox_tree(&session.caller).await?;
+        let tree = session.router.mailbox_tree(&session.caller, None).await?;
         let mut mailboxes = tree.entries.iter().filter_map(|entry| entry.mailbox.as_ref());
         let inbox = mailboxes.find(|mailbox| mailbox.name == MailboxName::inbox());
         Ok((session, inbox.expect("every account has one").id))

@@ -37,8 +37,8 @@ use crate::wire::{OrDefault, Wire, wrappers};
 calls! {
     impl Mail for NodeClient, served by routes;
 
-    fn mailbox_tree(caller: &Caller) -> Arc<MailboxTree> as Chunks
-        = mail::MAILBOX_TREE(caller) for Session via bulk_calls;
+    fn mailbox_tree(caller: &Caller, prefix: Option<&str>) -> Arc<MailboxTree> as Chunks
+        = mail::MAILBOX_TREE(CallerRequest { caller, prefix => name_prefix }) for Session via bulk_calls;
     fn quota(caller: &Caller) -> Quota
         = mail::QUOTA(caller) for Session via checks;
     fn mailbox_summary(caller: &Caller, mailbox: &MailboxRef) -> Option<MailboxSummary>

@@ -124,6 +124,11 @@ pub(crate) fn names() -> KeyRange {
     of_kind(kind::NAME)
 }
 
+/// The names that start with a text, which need not be a valid name.
+pub(crate) fn names_with_prefix(prefix: &str) -> KeyRange {
+    starting_with(with_text(kind::NAME, prefix))
+}
+
 /// The descendants of a name.
 pub(crate) fn names_below(parent: &MailboxName) -> KeyRange {
     let mut start = name(parent);

@@ -13,7 +13,7 @@ use mailstore::flags::SystemFlag;
 use mailstore::ids::{MailboxId, ModSeq, Uid};
 use mailstore::mailbox::Mailbox;
 use mailstore::message::MessageState;
-use mailstore::name::MailboxName;
+use mailstore::name::{MailboxName, NAME_BYTES_MAX, SEPARATOR};
 use mailstore::query::{MailboxChanges, MailboxRef, MailboxSummary, MailboxTree, TreeEntry, Vanished};
 use mailstore::uid_set::UidSet;
 
@@ -21,6 +21,8 @@ use mailstore::uid_set::UidSet;
 const SUMMARY_BLOCKS_MAX: usize = 16;
 /// Maximum number of blocks that it probes. Imports leave gaps in the UIDs, so some do not exist.
 const SUMMARY_PROBES_MAX: usize = 64;
+/// Maximum number of mailboxes that [`mailbox_tree_with_prefix`] looks up. A lookup costs more than a row of a scan.
+const PREFIX_NAMES_MAX: usize = 256;
 
 /// Visits one row and returns whether to continue.
 pub(super) type VisitRow<'a> = dyn FnMut(&[u8], &bytes::Bytes) -> Result<bool, DecodeError> + 'a;
@@ -62,6 +64,43 @@ pub fn mailbox_tree(rows: &dyn ReadRows) -> Result<MailboxTree, ReadError> {
         });
         Ok(true)
     })?;
+    tree_with_sharers(rows, entries)
+}
+
+/// Like [`mailbox_tree`], for the names that start with `prefix`; the prefix `a/` also covers `a`. Returns the whole tree if
+/// the prefix is empty, is longer than any name, or covers many names.
+pub fn mailbox_tree_with_prefix(rows: &dyn ReadRows, prefix: &str) -> Result<MailboxTree, ReadError> {
+    if prefix.is_empty() || prefix.len() > NAME_BYTES_MAX {
+        return mailbox_tree(rows);
+    }
+    let mut names = Vec::new();
+    if let Some(parent) = prefix.strip_suffix(SEPARATOR)
+        && let Ok(parent) = MailboxName::parse(parent)
+        && let Some(value) = rows.get(&key::name(&parent))?
+        // Parsing normalises, and a name that it changed could be out of order.
+        && prefix.starts_with(parent.as_str())
+    {
+        names.push((parent, NameRow::decode(&value)?));
+    }
+    scan(rows, &key::names_with_prefix(prefix), &mut |key, value| {
+        names.push((key::name_in(key)?, NameRow::decode(value)?));
+        Ok(names.len() <= PREFIX_NAMES_MAX)
+    })?;
+    if names.len() > PREFIX_NAMES_MAX {
+        return mailbox_tree(rows);
+    }
+    let mut entries = Vec::with_capacity(names.len());
+    for (name, row) in names {
+        let found = match row.mailbox {
+            Some(id) => Some(mailbox(rows, &MailboxRef::Id(id))?.ok_or(DecodeError::Missing("mailbox"))?),
+            None => None,
+        };
+        entries.push(TreeEntry { name, mailbox: found, subscribed: row.subscribed });
+    }
+    tree_with_sharers(rows, entries)
+}
+
+fn tree_with_sharers(rows: &dyn ReadRows, entries: Vec<TreeEntry>) -> Result<MailboxTree, ReadError> {
     let mut tree = MailboxTree { entries, sharers: sharers(rows)?, ..MailboxTree::default() };
     if !tree.sharers.is_empty() {
         tree.memberships = memberships(rows)?.into_keys().collect();

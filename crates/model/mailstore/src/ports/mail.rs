@@ -52,7 +52,10 @@ port! {
         ) -> Result<Reply, StoreError>;
 
         /// Returns all mailboxes and subscriptions, and which other accounts share mailboxes with this one.
-        async fn mailbox_tree(&self, caller: &Caller) -> Result<Arc<MailboxTree>, StoreError>;
+        ///
+        /// With a `prefix`, the node may omit the names that do not start with it. For the prefix `a/` it also keeps `a`. Such a
+        /// tree must not be cached or used for other names.
+        async fn mailbox_tree(&self, caller: &Caller, prefix: Option<&str>) -> Result<Arc<MailboxTree>, StoreError>;
 
         /// Returns the quota limits and usage.
         async fn quota(&self, caller: &Caller) -> Result<Quota, StoreError>;

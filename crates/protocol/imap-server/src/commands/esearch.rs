@@ -169,7 +169,7 @@ impl SearchScope<'_> {
             if needs_others {
                 VisibleMailboxes::load(&own).await
             } else {
-                VisibleMailboxes::load_own(&own).await
+                VisibleMailboxes::load_own(&own, None).await
             }
         };
         let visible = connection.in_progress(load).await??;

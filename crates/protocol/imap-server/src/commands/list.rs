@@ -130,7 +130,8 @@ async fn load(
     let mut visible = if levels.any(|level| wanted.reaches(level)) {
         VisibleMailboxes::load(&own).await?
     } else {
-        VisibleMailboxes::load_own(&own).await?
+        let prefix = wanted.stored_prefix(connection.name_style());
+        VisibleMailboxes::load_own(&own, prefix.as_deref()).await?
     };
     let presumed = visible.presume_subscribed();
     Ok((visible, presumed))

@@ -76,9 +76,9 @@ impl VisibleMailboxes {
         });
     }
 
-    /// Loads only the user's own mailboxes.
-    pub(crate) async fn load_own(own: &Arc<AccountHandle>) -> Result<Self, StoreError> {
-        Ok(Self::without_others(own, own.mailbox_tree().await?))
+    /// Loads only the user's own mailboxes. With a `prefix`, other names may be missing, so the result must not become [`Names`].
+    pub(crate) async fn load_own(own: &Arc<AccountHandle>, prefix: Option<&str>) -> Result<Self, StoreError> {
+        Ok(Self::without_others(own, own.mailbox_tree_with_prefix(prefix).await?))
     }
 
     /// Returns whether all accounts that may share mailboxes responded.

@@ -80,7 +80,7 @@ async fn read_and_write(session: &mut Session) -> [Option<StoreError>; 2] {
         special_use: Default::default(),
     });
     [
-        session.router.mailbox_tree(&session.caller).await.err(),
+        session.router.mailbox_tree(&session.caller, None).await.err(),
         session.router.submit(&session.caller, request, create, Vec::new()).await.err(),
     ]
 }

@@ -237,8 +237,8 @@ async fn master_session_between_two_leaders_follows_the_masters_account() {
         let _notices = router.session_notices(&caller).await.expect("notices");
         world.with_maintenance(tokio::time::sleep(Duration::from_secs(5))).await;
         let expected = (cause != "none").then_some(StoreError::Unauthorized);
-        assert_eq!(router.mailbox_tree(&caller).await.err(), expected, "{cause}");
-        assert!(router.mailbox_tree(&later).await.is_ok(), "{cause}");
+        assert_eq!(router.mailbox_tree(&caller, None).await.err(), expected, "{cause}");
+        assert!(router.mailbox_tree(&later, None).await.is_ok(), "{cause}");
     }
 }
 

@@ -386,7 +386,7 @@ async fn outage_never_hides_the_folders_of_a_member_in_silence() {
     change_members(&users.world.router(), ADA, &[&users.user], &[]).await;
     let session = users.world.session(&users.user, PASSWORD).await.expect("a login");
     until("the notice arrives", async || {
-        session.router.mailbox_tree(&session.caller).await.ok()?.memberships.first().copied()
+        session.router.mailbox_tree(&session.caller, None).await.ok()?.memberships.first().copied()
     })
     .await;
 
@@ -482,7 +482,7 @@ async fn leaver_keeps_no_way_into_their_converted_account() {
         assert_eq!(kinds, [InventoryKind::AppPassword, InventoryKind::Forward]);
         assert!(router.account_show(&ben).await.expect("an account").account.is_shared());
         assert_eq!(senders(router, BEN).await, addresses(&[BEN, ANNA]));
-        assert!(session.router.mailbox_tree(&session.caller).await.is_err());
+        assert!(session.router.mailbox_tree(&session.caller, None).await.is_err());
         for password in [PASSWORD, app_password.as_str()] {
             assert!(log_in(router, BEN, password).await.expect("a response").is_err());
         }

@@ -67,7 +67,7 @@ async fn backend_authenticates_passthrough_user() {
     let sessions = router.session_list(None).await.expect("a list");
     assert_eq!(sessions.first().and_then(|info| info.backend.clone()), Some(old()));
     // A proxy's claim that the backend accepted the password grants no access to local mail.
-    let tree = router.mailbox_tree(&login.caller()).await;
+    let tree = router.mailbox_tree(&login.caller(), None).await;
     assert_eq!(tree.err(), Some(StoreError::Unauthorized));
     // A proxy without passthrough support admits nobody, whatever the password.
     let refused = log_in(&router, DEMO, PASSWORD).await.expect("a response");

@@ -215,7 +215,7 @@ impl Held {
         let router = world.router();
         match self.kind {
             Kind::Session | Kind::AppSession | Kind::Master => {
-                match router.mailbox_tree(&self.login.caller()).await {
+                match router.mailbox_tree(&self.login.caller(), None).await {
                     Ok(_) => true,
                     Err(StoreError::Unauthorized | StoreError::Rejected(_)) => false,
                     Err(error) => unreachable!("{:?}, {:?}: {error}", self.event, self.kind),

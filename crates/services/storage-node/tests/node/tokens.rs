@@ -35,7 +35,7 @@ async fn token_is_bound_to_account_and_presenter() {
     ];
     for caller in &forged {
         let refused = Some(StoreError::Unauthorized);
-        assert_eq!(router.mailbox_tree(caller).await.err(), refused);
+        assert_eq!(router.mailbox_tree(caller, None).await.err(), refused);
         // An authenticated caller without rights in the account gets a permission error.
         let is_genuine =
             caller.actor == own.actor && own.token == caller.token && caller.presenter == own.presenter;
@@ -52,7 +52,7 @@ async fn token_is_bound_to_account_and_presenter() {
         assert_eq!(router.watch(caller, None).await.err(), refused);
         assert_eq!(router.session_notices(caller).await.err(), refused);
     }
-    assert!(router.mailbox_tree(&own).await.is_ok());
+    assert!(router.mailbox_tree(&own, None).await.is_ok());
 }
 
 #[tokio::test(start_paused = true)]
@@ -80,10 +80,10 @@ async fn token_expires_unless_renewed() {
     }
     let Some(SessionNotice::TokenRenewed(token)) = notices.next().await else { panic!("no token") };
     tokio::time::advance(Duration::from_secs(301)).await;
-    let old = router.mailbox_tree(&session.caller).await;
+    let old = router.mailbox_tree(&session.caller, None).await;
     assert_eq!(old.err(), Some(StoreError::Unauthorized));
     let renewed = Caller { token, ..session.caller.clone() };
-    assert!(router.mailbox_tree(&renewed).await.is_ok());
+    assert!(router.mailbox_tree(&renewed, None).await.is_ok());
 }
 
 /// A token is valid for ten minutes, so registration must also check for events that end sessions.
@@ -103,7 +103,7 @@ async fn token_is_invalid_after_session_ends() {
     let router = world.router();
     let refused = Some(StoreError::Unauthorized);
     router.logout(&left.caller).await;
-    assert_eq!(router.mailbox_tree(&left.caller).await.err(), refused);
+    assert_eq!(router.mailbox_tree(&left.caller, None).await.err(), refused);
     assert_eq!(router.session_notices(&left.caller).await.err(), refused);
     let kicked = world.session(DEMO, PASSWORD).await.expect("a login");
     let kept = world.session(DEMO, PASSWORD).await.expect("a login");
@@ -186,6 +186,6 @@ async fn a_session_that_is_registered_again_gets_a_new_token() {
         let mut notices = router.session_notices(&caller).await.expect("notices");
         let Some(SessionNotice::TokenRenewed(token)) = notices.next().await else { panic!("no token") };
         caller.token = token;
-        assert!(router.mailbox_tree(&caller).await.is_ok());
+        assert!(router.mailbox_tree(&caller, None).await.is_ok());
     }
 }

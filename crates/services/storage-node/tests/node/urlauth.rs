@@ -80,7 +80,7 @@ async fn url_grants_one_message_to_its_audience() {
         }
         // It grants nothing else, and nobody can sign URLs for another user's mail.
         let visitor = Caller { owner: account, ..friend.caller.clone() };
-        let tree = friend.router.mailbox_tree(&visitor).await;
+        let tree = friend.router.mailbox_tree(&visitor, None).await;
         assert_eq!(tree.map(drop), Err(StoreError::Unauthorized));
         let signed = friend.router.sign_urlauth(&visitor, &link(UrlAuthAudience::AnyAuthenticated)).await;
         assert_eq!(signed, Err(StoreError::Unauthorized));

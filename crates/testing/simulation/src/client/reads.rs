@@ -12,7 +12,7 @@ use crate::history::Check;
 impl Client {
     pub(super) async fn read_tree(&mut self) {
         let call = self.history.lock().call(self.account, self.number, &Operation::Tree);
-        let tree = self.session.router.mailbox_tree(&self.session.caller).await;
+        let tree = self.session.router.mailbox_tree(&self.session.caller, None).await;
         let mut history = self.history.lock();
         match tree {
             Ok(tree) => {

@@ -27,7 +27,7 @@ struct Mailbox {
 impl Mailboxes {
     /// Reads them from the store.
     pub(super) async fn read(session: &Session) -> Result<Self, StoreError> {
-        let (tree, mut all) = (session.router.mailbox_tree(&session.caller).await?, Self::default());
+        let (tree, mut all) = (session.router.mailbox_tree(&session.caller, None).await?, Self::default());
         for stored in tree.entries.iter().filter_map(|entry| entry.mailbox.as_ref()) {
             let messages = session.changes(MailboxRef::Id(stored.id), ModSeq::ZERO).await?.changed;
             let seen = messages.iter().map(|state| (state.uid, Some(state.flags.has(SystemFlag::Seen))));

@@ -145,8 +145,15 @@ impl Mail for MemoryStore {
         Err(StoreError::unavailable("the in-memory store has no transfers between accounts"))
     }
 
-    async fn mailbox_tree(&self, caller: &Caller) -> Result<Arc<MailboxTree>, StoreError> {
-        self.query_rows(caller, |_, rows| read::mailbox_tree(rows).map(Arc::new).map_err(internal))
+    async fn mailbox_tree(
+        &self,
+        caller: &Caller,
+        prefix: Option<&str>,
+    ) -> Result<Arc<MailboxTree>, StoreError> {
+        let prefix = prefix.unwrap_or_default();
+        self.query_rows(caller, |_, rows| {
+            read::mailbox_tree_with_prefix(rows, prefix).map(Arc::new).map_err(internal)
+        })
     }
 
     async fn quota(&self, caller: &Caller) -> Result<Quota, StoreError> {

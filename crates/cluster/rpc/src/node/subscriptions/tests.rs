@@ -242,7 +242,8 @@ async fn subscription_ended_by_node_ends_at_client() {
 async fn slow_subscriber_does_not_block_others() {
     let pair = Pair::default();
     let mut slow = pair.watch(ACCOUNT).await.expect("a watch");
-    let notices = Step::Notices(CallerRequest { caller: Claim::of(&caller(ACCOUNT)).to_wire() });
+    let notices =
+        Step::Notices(CallerRequest { caller: Claim::of(&caller(ACCOUNT)).to_wire(), name_prefix: None });
     let notices = pair.subscribe(notices, Overflow::Ends).await.expect("notices");
     let mut quick = pair.watch(ACCOUNT).await.expect("a watch");
     for modseq in 0..40 {

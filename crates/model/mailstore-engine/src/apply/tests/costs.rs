@@ -259,3 +259,23 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn tree_with_prefix_reads_only_the_names_that_it_covers() {
+    let mut fixture = Fixture::new();
+    fixture.limit_mailboxes(None);
+    for number in 0..300 {
+        fixture.create(&format!("F{number}")).expect("accepted");
+    }
+    fixture.create("F1/a").expect("accepted");
+    let whole = read::mailbox_tree(&fixture.rows).expect("intact rows");
+    let mut expected = whole.clone();
+    expected.entries.retain(|entry| matches!(entry.name.as_str(), "F1" | "F1/a"));
+    let reads = fixture.reads_of_query(|rows| {
+        assert_eq!(read::mailbox_tree_with_prefix(rows, "F1/").expect("intact rows"), expected);
+    });
+    assert_eq!(reads, 4, "two names and their mailboxes");
+    for prefix in ["", "F", "x".repeat(70_000).as_str()] {
+        assert_eq!(read::mailbox_tree_with_prefix(&fixture.rows, prefix).expect("intact rows"), whole);
+    }
+}

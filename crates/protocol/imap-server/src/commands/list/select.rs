@@ -62,6 +62,28 @@ impl ListQuery {
         self.patterns.iter().any(|pattern| pattern.matches(level) || pattern.may_match_below(level))
     }
 
+    /// Returns a prefix that covers all stored names on which the response depends: the matching ones and their descendants.
+    /// The prefix `a/` also covers `a`. Returns `None` if the whole tree is needed.
+    pub(super) fn stored_prefix(&self, style: &NameStyle) -> Option<String> {
+        // In other styles, stored names with different prefixes can be shown with the same one.
+        if !style.is_native() {
+            return None;
+        }
+        let mut common: Option<String> = None;
+        for pattern in &self.patterns {
+            let mut prefix = pattern.literal_prefix();
+            if pattern.is_literal() {
+                // `F1` does not depend on `F10`.
+                prefix.push(style.separator());
+            }
+            while common.as_ref().is_some_and(|common| !common.starts_with(prefix.as_str())) {
+                prefix.pop();
+            }
+            common = Some(prefix);
+        }
+        common.filter(|prefix| !prefix.is_empty())
+    }
+
     /// Returns the names, sorted.
     pub(super) fn select<'a>(&self, tree: &'a ShownTree<'_>) -> Vec<Listed<'a>> {
         let nodes = self.nodes(tree);
@@ -199,6 +221,46 @@ mod tests {
         let tree = tree(&names);
         let tree = ShownTree::new(&tree, &NameStyle::default());
         assert_eq!(wanted.nodes(&tree).into_keys().collect::<Vec<_>>(), ["a", "a/b", "a/b/c"]);
+    }
+
+    #[test]
+    fn narrow_tree_gives_the_same_response_as_the_whole_tree() {
+        let whole = tree(&["INBOX", "INBOX/x!", "a!", "a b", "a/b/c!", "(a/d)!", "ab", "(e/f)!", "é", "è/x"]);
+        let style = NameStyle::default();
+        let cases: [(&[&str], &str); 10] = [
+            (&["inbox"], "INBOX/"),
+            (&["inbox/%"], "INBOX/"),
+            (&["a"], "a/"),
+            (&["a/b"], "a/b/"),
+            (&["a/%"], "a/"),
+            (&["a%"], "a"),
+            (&["e"], "e/"),
+            (&["a/b", "a"], "a/"),
+            (&["a", "ab"], "a"),
+            (&["é", "è"], ""),
+        ];
+        for (texts, expected) in cases {
+            for selection in [ALL, SUBSCRIBED, RECURSIVE] {
+                let patterns = texts.iter().map(|text| Pattern::new(text).unwrap()).collect();
+                let wanted = ListQuery { patterns, selection };
+                assert_eq!(wanted.stored_prefix(&style).unwrap_or_default(), expected, "{texts:?}");
+                let mut narrow = whole.clone();
+                narrow.entries.retain(|entry| format!("{}/", entry.name).starts_with(expected));
+                assert_eq!(
+                    wanted.select(&ShownTree::new(&narrow, &style)),
+                    wanted.select(&ShownTree::new(&whole, &style)),
+                    "{texts:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn other_name_styles_need_the_whole_tree() {
+        let wanted = ListQuery { patterns: vec![Pattern::new("INBOX").unwrap()], selection: ALL };
+        for (prefix, separator) in [("INBOX.", "."), ("INBOX/", "/"), ("", ".")] {
+            assert_eq!(wanted.stored_prefix(&NameStyle::new(prefix, separator, false).unwrap()), None);
+        }
     }
 
     #[test]

@@ -178,7 +178,7 @@ impl Model<'_> {
                     account.address()
                 );
                 self.admitted += usize::from(expected);
-                let tree = Mail::mailbox_tree(&*session.router, &session.caller).await.expect("a tree");
+                let tree = Mail::mailbox_tree(&*session.router, &session.caller, None).await.expect("a tree");
                 assert_eq!(tree.memberships.contains(owner), expected, "subscriptions:\n{trace}");
                 if expected {
                     toggle_subscription(&mut session, (*owner, MailboxId(1))).await;
@@ -194,7 +194,7 @@ async fn toggle_subscription(session: &mut Session, key: (AccountId, MailboxId))
     for subscribed in [false, true] {
         let command = AccountCommand::Members(MembersCommand::Subscribe { account, mailbox, subscribed });
         session.submit(Command::Account(command)).await.expect("changed");
-        let tree = Mail::mailbox_tree(&*session.router, &session.caller).await.expect("a tree");
+        let tree = Mail::mailbox_tree(&*session.router, &session.caller, None).await.expect("a tree");
         assert_eq!(tree.unsubscribed.contains(&key), !subscribed);
     }
 }
