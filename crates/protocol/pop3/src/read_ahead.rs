@@ -50,7 +50,8 @@ impl ReadAhead {
         }
         if self.beginnings.is_empty() {
             let uids = adjacent(maildrop, message, lines, connection.unread());
-            if uids.len() > 1 {
+            // A lone TOP gains too, because it needs only the beginning.
+            if uids.len() > 1 || lines.is_some() {
                 let wanted = uids.iter().copied().collect();
                 let found = inbox.beginnings(maildrop.mailbox, wanted, length_for(lines)).await?;
                 connection.set_pending_bytes(found.values().map(Bytes::len).sum());
