@@ -37,12 +37,14 @@ impl MailboxSearch<'_> {
     ) -> Result<Candidates, StoreError> {
         let id = self.mailbox;
         let since = self.since;
-        let query = self.service.store.read_messages(self.account, u64::MAX, move |rows| {
+        let flags = counted_flags(&key);
+        let within = if self.counts_none(flags.clone()).await? { UidSet::new() } else { within };
+        let query = self.service.store.read_messages(self.account, within.len(), move |rows| {
             let reference = MailboxRef::Id(id);
             let mailbox = read::mailbox(rows, &reference)?.ok_or(Rejection::NoSuchMailbox)?;
             let matcher = Matcher::new(&key, comparator, &mailbox.keywords);
             let changed_after = since.max(matches_changed_after(&key));
-            let mut states = match rarest_flag(&key, &mailbox) {
+            let mut states = match flags.into_iter().min_by_key(|flag| flag.count(&mailbox)) {
                 Some(flag) => read::counted_states(rows, id, flag, &within)?,
                 None if changed_after > ModSeq::ZERO => {
                     read::changed_states(rows, id, changed_after, &within)?
@@ -64,19 +66,31 @@ impl MailboxSearch<'_> {
         });
         query.await
     }
+
+    /// Returns whether the mailbox has no message that meets one of these conditions. That is usual, and unlike a scan it needs no
+    /// other thread to find out.
+    async fn counts_none(&self, flags: Vec<CountedFlag>) -> Result<bool, StoreError> {
+        if flags.is_empty() {
+            return Ok(false);
+        }
+        let reference = MailboxRef::Id(self.mailbox);
+        let query = self.service.store.read_account(self.account, move |rows| {
+            let mailbox = read::mailbox(rows, &reference)?.ok_or(Rejection::NoSuchMailbox)?;
+            Ok(flags.iter().any(|flag| flag.count(&mailbox) == 0))
+        });
+        query.await
+    }
 }
 
-/// Returns the counted condition that every match meets, and that the fewest messages do.
-fn rarest_flag(key: &SearchKey, mailbox: &Mailbox) -> Option<CountedFlag> {
+/// Returns the counted conditions that every match meets.
+fn counted_flags(key: &SearchKey) -> Vec<CountedFlag> {
     match key {
-        SearchKey::And(keys) => {
-            keys.iter().filter_map(|key| rarest_flag(key, mailbox)).min_by_key(|flag| flag.count(mailbox))
-        }
-        SearchKey::Flag(SystemFlag::Deleted) => Some(CountedFlag::Deleted),
+        SearchKey::And(keys) => keys.iter().flat_map(counted_flags).collect(),
+        SearchKey::Flag(SystemFlag::Deleted) => vec![CountedFlag::Deleted],
         SearchKey::Not(key) if matches!(**key, SearchKey::Flag(SystemFlag::Seen)) => {
-            Some(CountedFlag::Unseen)
+            vec![CountedFlag::Unseen]
         }
-        _ => None,
+        _ => Vec::new(),
     }
 }
 
