@@ -261,7 +261,10 @@ async fn skip_leavers(
     let mut changed = Vec::new();
     for (target, result) in results {
         let may_skip = target.reports == SKIPS_LEAVER || (is_stored && target.reports.is_none());
-        let Some(account) = target.account.filter(|_| may_skip) else { continue };
+        if !may_skip {
+            continue;
+        }
+        let Some(account) = target.account else { continue };
         let reports = match &*result {
             RecipientResult::Deferred(refusal) if refusal.status == SOURCE_DOWN => SKIPS_LEAVER,
             RecipientResult::Deferred(refusal) if refusal.status == UNCONFIRMED => None,
