@@ -58,22 +58,39 @@ pub(super) async fn require(
     }
 }
 
-/// Submits a command. The server's refusal arrives as a general failure, so the check is repeated to name it.
+/// Submits a command, and waits for voters that have fallen behind since [`require`], as those of a new group have.
+///
+/// The server's refusal arrives as a general failure, so the check is repeated to name it.
 pub(super) async fn submit(
     command: Command,
     force: ForceArguments,
     service: &dyn ClusterService,
 ) -> Result<CommandApplied, CliError> {
-    let submitted = service.submit_with(command.clone(), force.force).await;
-    if let (Err(StoreError::OutcomeUnknown), Command::SetNodeState(node, state)) = (&submitted, &command) {
-        return await_state(*node, *state, service).await;
+    let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+    let mut has_seemed_safe = false;
+    loop {
+        let submitted = service.submit_with(command.clone(), force.force).await;
+        if let (Err(StoreError::OutcomeUnknown), Command::SetNodeState(node, state)) = (&submitted, &command)
+        {
+            return await_state(*node, *state, service).await;
+        }
+        let Err(StoreError::Unavailable(_)) = &submitted else {
+            return Ok(submitted??);
+        };
+        let Ok(snapshot) = ClusterSnapshot::take(service).await else {
+            return Ok(submitted??);
+        };
+        let check = |counting| snapshot.check_command(&command, (!force.force).then_some(counting));
+        match check(Counting::UpToDate) {
+            Err(risk) if Instant::now() >= deadline || check(Counting::Reachable).is_err() => {
+                return Err(risk.into());
+            }
+            Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
+            // The voters may have caught up since the refusal. A second one has another cause.
+            Ok(()) if std::mem::replace(&mut has_seemed_safe, true) => return Ok(submitted??),
+            Ok(()) => {}
+        }
     }
-    if let Err(StoreError::Unavailable(_)) = &submitted
-        && let Ok(snapshot) = ClusterSnapshot::take(service).await
-    {
-        snapshot.check_command(&command, (!force.force).then_some(Counting::UpToDate))?;
-    }
-    Ok(submitted??)
 }
 
 /// Finds out from the topology whether a change whose reply was lost has been made.

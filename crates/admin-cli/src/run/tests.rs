@@ -193,7 +193,7 @@ async fn transfers() {
         let changed = node.world.router().account_set_limits(&account, limits.into()).await;
         changed.expect("limits");
     }
-    node.world.with_maintenance(check(&node, "transfer")).await;
+    Box::pin(node.world.with_maintenance(check(&node, "transfer"))).await;
 }
 
 #[tokio::test(start_paused = true)]

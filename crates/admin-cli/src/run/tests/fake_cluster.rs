@@ -35,6 +35,9 @@ pub(super) struct FakeCluster {
     pub(super) loses_replies: bool,
     /// Whether leadership stays where it is after a transfer.
     pub(super) ignores_transfers: bool,
+    /// For how many reports the second node lacks bodies, from the first submission on.
+    pub(super) backlog_after_check: Mutex<u32>,
+    backlog: Mutex<u32>,
     observed: Mutex<NodeLiveness>,
 }
 
@@ -111,6 +114,8 @@ impl Default for FakeCluster {
             leaders: Mutex::new((0..=3).map(|id| (GroupId(id), NodeId(1))).collect()),
             fault: None,
             loses_replies: false,
+            backlog_after_check: Mutex::default(),
+            backlog: Mutex::default(),
             ignores_transfers: false,
             observed: Mutex::default(),
         }
@@ -226,6 +231,7 @@ impl ClusterService for FakeCluster {
         command: Command,
         force: bool,
     ) -> Result<Result<CommandApplied, Rejection>, StoreError> {
+        *lock(&self.backlog) += std::mem::take(&mut *lock(&self.backlog_after_check));
         let topology = lock(&self.topology).clone().expect("founded");
         let state = ClusterState::new(topology, self.report().await?);
         let checked = state.check_command(&command, (!force).then_some(Counting::UpToDate));
@@ -238,6 +244,9 @@ impl ClusterService for FakeCluster {
     async fn report(&self) -> Result<Vec<NodeReport>, StoreError> {
         let topology = lock(&self.topology).clone().expect("founded");
         let leaders = lock(&self.leaders);
+        let mut backlog = lock(&self.backlog);
+        let behind = (*backlog > 0).then_some(NodeId(2));
+        *backlog = backlog.saturating_sub(1);
         let reports = topology.nodes.keys().map(|node| {
             let silent = *node == SILENT || lock(&self.observed).unreachable.contains_key(node);
             let replicas = topology.replicas_on(*node).map(|(group, replica)| {
@@ -255,7 +264,11 @@ impl ClusterService for FakeCluster {
                     last_index: Some(42),
                     committed_index: Some(41),
                     applied_index: Some(41),
-                    missing_blobs: if added { Some(5) } else { (group != GroupId(0)).then_some(0) },
+                    missing_blobs: if added || behind == Some(*node) {
+                        Some(5)
+                    } else {
+                        (group != GroupId(0)).then_some(0)
+                    },
                     content_bytes: Some(if added { CONTENT_BYTES / 2 } else { CONTENT_BYTES }),
                 }
             });

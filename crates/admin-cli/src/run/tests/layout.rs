@@ -86,6 +86,17 @@ async fn decommission_ends_when_it_is_cancelled() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn drain_waits_for_a_voter_that_falls_behind_after_the_check() {
+    for (reports, is_drained) in [(1, true), (2, true), (9, true), (u32::MAX, false)] {
+        let mut cluster = FakeCluster::default();
+        cluster.backlog_after_check = reports.into();
+        let text = run_on(&cluster, "node drain node-3").await;
+        assert_eq!(text.contains("node-3 is drained"), is_drained, "{reports}: {text}");
+        assert_eq!(text.contains("node-2 lacks message bodies"), !is_drained, "{reports}: {text}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn replace_reports_its_outcome_when_the_reply_is_lost() {
     let mut cluster = FakeCluster::default();
     cluster.loses_replies = true;
