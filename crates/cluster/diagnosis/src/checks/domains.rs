@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use topology::PredecessorCluster;
+
 use crate::fix::Fix;
 use crate::problem::{Check, Problem};
 use crate::verdict::Diagnosis;
@@ -11,7 +13,11 @@ const NAMED_MAX: usize = 20;
 
 /// A new cluster looks the same as one that has lost its volume, so this is advice and no problem.
 pub(super) fn empty_cluster(cluster: &Diagnosis) -> Option<Problem> {
-    if !cluster.is_empty() {
+    let backup = &cluster.state.topology.backup;
+    // A new account would take the address of one that is about to be restored.
+    let awaits_restore =
+        matches!(backup.predecessor, Some(PredecessorCluster::Found(_))) || !backup.restores.is_empty();
+    if !cluster.is_empty() || awaits_restore {
         return None;
     }
     let text =

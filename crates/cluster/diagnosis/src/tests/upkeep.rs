@@ -2,7 +2,7 @@
 
 use mailstore::GroupId;
 use rpc::{LayoutReport, ScrubReport};
-use topology::Split;
+use topology::{PredecessorCluster, Split};
 
 use super::*;
 
@@ -86,6 +86,16 @@ fn empty_cluster_is_explained_once_without_failing() {
     assert_eq!(diagnosis.verdict(), "The server runs, but it has no account yet, and defers all mail.");
     let [advice] = &diagnosis.advice()[..] else { panic!("not one finding") };
     assert!(advice.text.contains("deferred instead of bounced"), "{}", advice.text);
+}
+
+#[test]
+fn empty_cluster_that_awaits_a_restore_is_not_told_to_add_an_account() {
+    let diagnosis = after(|state, processes| {
+        state.topology.backup.predecessor = Some(PredecessorCluster::Found(topology::ClusterId([7; 16])));
+        processes.iter_mut().for_each(|process| process.is_cluster_empty = true);
+    });
+    assert!(diagnosis.problems.iter().any(|problem| problem.text.contains("another one in its backup")));
+    assert!(diagnosis.advice().is_empty());
 }
 
 #[test]
