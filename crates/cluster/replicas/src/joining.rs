@@ -172,7 +172,8 @@ impl<'a> JoiningNode<'a> {
                     return JoinDecision::Bootstrap(Box::new(listed.clone()));
                 } else if self.has_only_seeds {
                     (self.report)(
-                        "no cluster found at `cluster.seeds`; `facteur cluster init` bootstraps a new one",
+                        "no cluster found at `cluster.seeds`; to rejoin one, add the address of a running storage node there. \
+                         Only if no node has a cluster's data, `facteur cluster init` bootstraps a new one",
                     );
                 } else if !is_requested && (self.has_begun_to_join || self.is_cluster_known(&descriptions)) {
                     let reason = "the data directory is empty, but a cluster has existed; waiting for the nodes that have its data. \
