@@ -55,19 +55,22 @@ const CASES: [Case; 11] = [
         check: "certificates",
         problem: "of node-2 for storage expires in 10 days",
         provoke: |site| {
-            NODE_FILES
-                .iter()
-                .for_each(|file| fs::remove_file(site.cluster.ca().join(file)).expect("removed"));
+            // Otherwise a node with the CA's key renews it at once.
+            site.administer(&["node", "refuse", "node-2"]);
             let identity = "facteur://storage/node-2".parse().expect("an identity");
             let old = site.authority().authority().issue_role(&identity, ten_days_left()).expect("issued");
-            site.restart_node(|site| {
-                site.write("tls/storage-node-2.pem", old.chain.as_bytes());
-                site.write("tls/storage-node-2.key", old.key.as_bytes());
-            });
+            for (file, content) in NODE_FILES.iter().zip([old.chain.as_bytes(), old.key.as_bytes()]) {
+                fs::write(site.cluster.ca().join(file), content).expect("written");
+            }
+            site.restart_node(|site| site.copy(&site.cluster.ca(), &NODE_FILES));
         },
-        advice: "copy the two files that the command names to `tls.ca_dir` of node-2",
+        advice: "copy the new certificate and key of node-2 to its `tls.ca_dir`",
         before: |_| {},
-        after: |site| site.copy(&site.cluster.ca(), &NODE_FILES),
+        after: |site| {
+            site.copy(&site.cluster.ca(), &NODE_FILES);
+            await_health(&site.cluster.nodes[0]);
+            site.administer(&["node", "refuse", "node-2", "--undo"]);
+        },
     },
     Case {
         check: "certificates",
@@ -188,6 +191,11 @@ impl Site {
 
     fn node(&mut self) -> &mut Server {
         &mut self.cluster.nodes[1]
+    }
+
+    fn administer(&self, arguments: &[&str]) {
+        let ended = self.cluster.nodes[0].administer(arguments, "");
+        assert!(ended.status.success(), "{ended}");
     }
 
     fn restart_node(&mut self, meanwhile: impl FnOnce(&mut Self)) {
