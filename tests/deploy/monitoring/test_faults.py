@@ -67,7 +67,8 @@ def test_dashboard_identifies_only_the_faulty_node(running: Trial, fault: Fault)
         wait_until(lambda: running.says(fault.sign), NAMED_SECONDS, f"the dashboard shows {fault.sign or 'a symptom'}")
         end = time.monotonic() + STEADY_SECONDS
         while time.monotonic() < end:
-            assert set(running.suspects()) <= victim, running.suspects()
+            suspects = running.suspects()
+            assert set(suspects) <= victim, suspects
         for alert in fault.alerts:
             running.watched.prometheus.wait_for_alert(alert, FIRE_SECONDS)
     finally:
