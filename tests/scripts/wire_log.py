@@ -5,23 +5,37 @@ import os
 import re
 import ssl
 import threading
+from itertools import takewhile
 
 TAIL_LINES = 40
+# The end of a command, such as "ELECT INBOX", also looks like a tag and a name.
+COMMAND = re.compile(r"C: \S+ (CAPABILITY|IDLE|LIST|LOGIN|LOGOUT|NOOP|SELECT|STATUS|UID)( |$)")
+
+
+def is_torn(line):
+    """Returns whether the client has sent neither DONE nor a command, but parts of both."""
+    if not line.startswith("C: ") or line in ("C: DONE", "C: (closed)"):
+        return False
+    return "DONE" in line or not COMMAND.match(line)
 
 
 def server_faults(lines):
-    """Returns the refusals and unanswered commands among one connection's lines, which start with "C: " or "S: "."""
-    faults = [line for line in lines if re.match(r"S: (\S+ (NO|BAD|BYE)\b|\(closed\))", line)]
+    """Returns the refusals and unanswered commands among one connection's lines, which start with "C: " or "S: ".
+
+    The server may refuse a torn line and what follows it, but must still answer the earlier commands.
+    """
+    intact = list(takewhile(lambda line: not is_torn(line), lines))
+    faults = [line for line in intact if re.match(r"S: (\S+ (NO|BAD|BYE)\b|\(closed\))", line)]
     if not any(line.startswith("S: * OK") for line in lines[:1]):
         faults.append("no greeting")
-    for position, line in enumerate(lines):
+    for position, line in enumerate(intact):
         command = re.match(r"C: (\S+) (\S+)", line)
         if not command:
             continue
         tag, name = command.groups()
         later = lines[position + 1 :]
         # IDLE completes only when the client sends something else.
-        is_idling = name == "IDLE" and not any(each.startswith("C: ") for each in later)
+        is_idling = name == "IDLE" and not any(each.startswith("C: ") for each in intact[position + 1 :])
         expected = "S: + " if is_idling else f"S: {tag} OK"
         if not any(each.startswith(expected) for each in later):
             faults.append(f"no response to {line}")

@@ -21,6 +21,12 @@ CASES = [
     ([*IDLING, "C: DONE", "S: b OK Done", "C: DONE", "S: * BAD Unknown"], ["S: * BAD Unknown"]),
     ([*IDLING, "S: * BYE Closing"], ["S: * BYE Closing"]),
     ([GREETING, "S: (closed)"], ["S: (closed)"]),
+    ([*IDLING, "C: DONE", "C:  SELECT INBOX", "C: DONE", "S: b OK Done", "S: * BAD No tag"], []),
+    ([*IDLING, "C: c SELECT INBOX", "C: ELECT INBOX", "S: b OK Done", "S: c OK Done", "S: ELECT BAD Unknown"], []),
+    ([*IDLING, "C: cDONE", "S: b BAD Expected DONE"], []),
+    ([*IDLING, "C: c SELECT INDONE", "S: b OK Done", "S: c NO Unknown mailbox"], []),
+    ([GREETING, "C: a NOOP", "C:  SELECT INBOX", "S: * BAD No tag"], ["no response to C: a NOOP"]),
+    ([GREETING, "S: * BYE Closing", "C:  SELECT INBOX"], ["S: * BYE Closing"]),
 ]
 
 for lines, expected in CASES:
