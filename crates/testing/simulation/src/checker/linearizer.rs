@@ -218,7 +218,7 @@ impl Search<'_> {
         }
         for (other, _) in possible.open.iter().filter(|(_, effect)| effect.is_none()) {
             if let Some(Operation::Deliver { detail: Some(name), .. }) = self.operations.get(other)
-                && !possible.model.mailboxes.contains_key(name)
+                && !model::is_open_to_senders(&possible.model, name)
             {
                 let mut next = possible.clone();
                 next.open.insert(*other, Some(Effect::ChoseInbox));

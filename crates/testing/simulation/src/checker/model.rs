@@ -6,6 +6,7 @@ use std::sync::Arc;
 use mailstore::account::QuotaLimits;
 use mailstore::command::MessageCommand;
 use mailstore::flags::{NamedFlags, SystemFlag};
+use mailstore::mailbox::SpecialUse;
 use mailstore::message::{EmailId, NewMessage};
 use mailstore::name::MailboxName;
 use mailstore::query::{MailboxChanges, MailboxTree, Vanished};
@@ -150,8 +151,13 @@ fn agrees(model: &MailboxModel, reported: &MailboxChanges) -> bool {
         && vanished
 }
 
+/// Returns whether a `+detail` selects this mailbox. Renaming keeps a special use, so the name alone does not tell.
+pub(super) fn is_open_to_senders(model: &AccountModel, name: &MailboxName) -> bool {
+    model.mailboxes.get(name).is_some_and(|mailbox| SpecialUse::JUNK.contains(mailbox.special_use))
+}
+
 fn deliver(model: &mut AccountModel, blob: BlobId, size: u32, detail: Option<&MailboxName>) -> Outcome {
-    let named = detail.filter(|name| model.mailboxes.contains_key(*name)).cloned();
+    let named = detail.filter(|name| is_open_to_senders(model, name)).cloned();
     let message = NewMessage {
         blob,
         size,

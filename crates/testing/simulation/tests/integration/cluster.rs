@@ -231,6 +231,12 @@ fn seed_12_notifies_watchers_at_partitioned_node() {
     check_one(12);
 }
 
+/// A `+detail` names the mailbox that was Sent before a rename, so the message goes to INBOX.
+#[test]
+fn seed_13_delivers_nothing_to_a_renamed_sent_mailbox() {
+    check_one(13);
+}
+
 /// Checks that two runs of one seed produce identical traces, including the IMAP responses.
 pub(crate) fn check_determinism(seed: u64) {
     let options = ClusterOptions::of_seed(seed);
