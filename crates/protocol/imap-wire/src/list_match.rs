@@ -19,6 +19,8 @@ pub struct Pattern {
     /// Minimum number of characters in a matching name.
     literals: usize,
     delimiter: char,
+    /// Another spelling of INBOX that precedes the first wildcard. `Inbox*` matches both INBOX and `Inboxes`.
+    inbox_spelling: Option<String>,
 }
 
 /// Which token positions a name has reached so far.
@@ -49,13 +51,15 @@ impl Pattern {
         if tokens.len() - literals > WILDCARDS_MAX {
             return Err(WireError::TooManyWildcards);
         }
-        Ok(Self { tokens, literals, delimiter })
+        let head = text.split_once(['*', '%']).map(|(head, _)| head);
+        let inbox_spelling = head.filter(|head| *head != "INBOX" && head.eq_ignore_ascii_case("INBOX"));
+        Ok(Self { tokens, literals, delimiter, inbox_spelling: inbox_spelling.map(str::to_owned) })
     }
 
     /// Returns whether `name`, a decoded mailbox name, matches the whole pattern.
     pub fn matches(&self, name: &str) -> bool {
         // The length check makes a long pattern cheap on short names.
-        self.literals <= name.len() && self.run(name.chars()).last().copied().unwrap_or(false)
+        self.literals <= name.len() && self.run(self.respell(name)).last().copied().unwrap_or(false)
     }
 
     /// Returns whether any descendant of `name` could match the pattern.
@@ -63,7 +67,7 @@ impl Pattern {
     /// LIST returns a nonexistent parent when `%` stops at it (RFC 3501 §6.3.8), and RECURSIVEMATCH examines a
     /// mailbox's descendants (RFC 5258 §3).
     pub fn may_match_below(&self, name: &str) -> bool {
-        self.run(name.chars().chain([self.delimiter])).iter().any(|reached| *reached)
+        self.run(self.respell(name).chain([self.delimiter])).iter().any(|reached| *reached)
     }
 
     /// Returns whether the pattern has no wildcard.
@@ -71,8 +75,11 @@ impl Pattern {
         self.literals == self.tokens.len()
     }
 
-    /// Returns the text before the first wildcard, with which every matching name starts.
+    /// Returns the text before the first wildcard, if every matching name starts with it.
     pub fn literal_prefix(&self) -> String {
+        if self.inbox_spelling.is_some() {
+            return String::new();
+        }
         self.tokens
             .iter()
             .map_while(|token| match token {
@@ -80,6 +87,14 @@ impl Pattern {
                 Token::Level | Token::Any => None,
             })
             .collect()
+    }
+
+    /// Returns the characters of a name, with a leading INBOX level spelt as in the pattern.
+    fn respell<'a>(&'a self, name: &'a str) -> impl Iterator<Item = char> {
+        let below =
+            name.strip_prefix("INBOX").filter(|tail| tail.is_empty() || tail.starts_with(self.delimiter));
+        let (head, tail) = self.inbox_spelling.as_deref().zip(below).unwrap_or(("", name));
+        head.chars().chain(tail.chars())
     }
 
     /// Returns the positions reached after all of `characters`.
@@ -149,8 +164,7 @@ fn push_collapsed(tokens: &mut Vec<Token>, token: Token) {
 fn canonical_inbox(text: &str, delimiter: char) -> String {
     match text.split_at_checked(5) {
         Some((head, tail))
-            if head.eq_ignore_ascii_case("INBOX")
-                && (tail.is_empty() || tail.starts_with([delimiter, '*', '%'])) =>
+            if head.eq_ignore_ascii_case("INBOX") && (tail.is_empty() || tail.starts_with(delimiter)) =>
         {
             format!("INBOX{tail}")
         }
@@ -190,6 +204,18 @@ mod tests {
         check("Inbox/%", "INBOX/x", true);
         check("inbox%", "INBOX", true);
         check("inboxes", "INBOXes", false);
+    }
+
+    #[test]
+    fn other_names_that_start_like_inbox_keep_their_case() {
+        check("Inbox*", "Inbox 2025", true);
+        check("Inbox*", "INBOX/x", true);
+        check("Inbox%/x", "INBOX/x", true);
+        check("Inbox*", "INBOXes", false);
+        check("INBOX*", "Inboxes", false);
+        let pattern = Pattern::new("Inbox%/x").expect("pattern");
+        assert!(pattern.may_match_below("INBOX") && pattern.may_match_below("Inboxes"));
+        assert_eq!(pattern.literal_prefix(), "");
     }
 
     #[test]
