@@ -152,6 +152,8 @@ def test_second_site_takes_over_below_the_floor(facteur: Path, tmp_path: Path) -
         check_delivery(cluster, 1, "before")
         cluster.start(2)
         cluster.await_readiness(2)
+        # The first node names its site after it is ready, and is rejected if there is a second site by then.
+        until("the name of the first site", lambda: "north" in cluster.attempt(1, "site", "status").stdout)
         cluster.run(1, "site", "add", "south")
         cluster.stop(1)
         cluster.stop(2)
