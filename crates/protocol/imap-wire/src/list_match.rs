@@ -161,7 +161,7 @@ fn push_collapsed(tokens: &mut Vec<Token>, token: Token) {
 }
 
 /// RFC 3501 §5.1: INBOX is case-insensitive, also as the parent of other mailboxes.
-fn canonical_inbox(text: &str, delimiter: char) -> String {
+pub(crate) fn canonical_inbox(text: &str, delimiter: char) -> String {
     match text.split_at_checked(5) {
         Some((head, tail))
             if head.eq_ignore_ascii_case("INBOX") && (tail.is_empty() || tail.starts_with(delimiter)) =>

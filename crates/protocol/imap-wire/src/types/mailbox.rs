@@ -1,7 +1,7 @@
 //! Mailbox names.
 
 use crate::encode::{self, LiteralForm};
-use crate::list_match::DELIMITER;
+use crate::list_match::{DELIMITER, canonical_inbox};
 use crate::mutf7;
 use std::cmp::Ordering;
 use std::fmt;
@@ -83,7 +83,7 @@ impl MailboxName {
                 _ => {}
             }
         }
-        let name = canonical(text);
+        let name = canonical_inbox(text, DELIMITER);
         let given = (name != text).then(|| text.into());
         Ok(Self { text: name, given })
     }
@@ -160,17 +160,6 @@ pub(crate) fn encode_text_as(out: &mut Vec<u8>, text: &str, encoding: NameEncodi
             encode::astring_as(out, text.as_bytes(), form)
         }
         NameEncoding::ModifiedUtf7 => encode::astring_as(out, mutf7::encode(text).as_bytes(), form),
-    }
-}
-
-fn canonical(text: &str) -> String {
-    match text.split_at_checked(5) {
-        Some((head, tail))
-            if head.eq_ignore_ascii_case("INBOX") && (tail.is_empty() || tail.starts_with(DELIMITER)) =>
-        {
-            format!("INBOX{tail}")
-        }
-        _ => text.to_owned(),
     }
 }
 
