@@ -15,8 +15,8 @@ const SERIAL_THREADS: [&str; 4] = ["blob-writer", "blob-sync", "wal-writer", "ta
 
 /// Longer than the half second for which Dovecot delays the notification of its replicator.
 const IDLE_INTERVAL: Duration = Duration::from_millis(700);
-/// Processes that use no more CPU time in that interval are idle.
-const IDLE_CPU_TIME_MAX: Duration = Duration::from_millis(30);
+/// Servers that each use no more CPU time in that interval, on average, are idle. A storage node's heartbeats take about half of it.
+const IDLE_CPU_TIME_MAX: Duration = Duration::from_millis(20);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// CPU time by the name of a thread.
@@ -56,10 +56,11 @@ impl Processes {
     /// Waits until the processes are idle, and returns their [CPU times](Self::cpu_times) from when that began.
     pub async fn cpu_times_once_idle(&self) -> anyhow::Result<Vec<Duration>> {
         let (began, mut before) = (Instant::now(), self.cpu_times());
+        let allowance = IDLE_CPU_TIME_MAX * u32::try_from(self.roots.len())?;
         loop {
             sleep(IDLE_INTERVAL).await;
             let after = self.cpu_times();
-            if after.iter().sum::<Duration>() <= before.iter().sum::<Duration>() + IDLE_CPU_TIME_MAX {
+            if after.iter().sum::<Duration>() <= before.iter().sum::<Duration>() + allowance {
                 return Ok(before);
             }
             ensure!(began.elapsed() < IDLE_TIMEOUT, "the server is still busy after {IDLE_TIMEOUT:?}");
