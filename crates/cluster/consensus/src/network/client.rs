@@ -118,6 +118,36 @@ impl PeerClient {
         self.network.task_guard.unless_stopped(response).await
     }
 
+    /// Asks for the peer's vote, or whether it would grant it.
+    async fn ask(
+        &self,
+        request: VoteRequest<TypeConfig>,
+        is_pre_vote: bool,
+        deadline: Duration,
+    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        let response =
+            self.call(PeerCallKind::Vote, messages::encode_vote(&request, is_pre_vote), deadline).await?;
+        let mut response = messages::decode_vote_outcome(response).map_err(malformed)?;
+        // A pre-vote names the next term.
+        response.vote = self.disown(response.vote, request.vote.leader_id.term - u64::from(is_pre_vote));
+        Ok(response)
+    }
+
+    /// Returns the peer's vote in a form that openraft can adopt. `term` is this replica's own.
+    ///
+    /// A replica that runs from an older copy of its disk can learn of a later campaign that it has forgotten. openraft would
+    /// take that vote for its present one, and either lead without an election or never give up the earlier term. A vote for
+    /// the peer makes it step down, and elects nobody: the peer is no candidate in a term in which it has voted for another.
+    fn disown(&self, vote: Vote, term: u64) -> Vote {
+        let later = vote.leader_id.term;
+        if vote.leader_id.voted_for != self.network.replica || later <= term {
+            return vote;
+        }
+        let (group, peer) = (self.network.group.0, self.target.0);
+        tracing::info!(group, peer, term, later, "a peer has voted for this replica in a later term");
+        Vote::new(later, self.target)
+    }
+
     /// Waits for other transfers to the node, sends the manifest, every part and the end marker, and returns the peer's
     /// vote once it has installed the snapshot.
     async fn send_snapshot(
@@ -153,7 +183,8 @@ impl PeerClient {
         }
         let end = WireChunk { ends: true, ..WireChunk::default() };
         let outcome = sender.chunk(end).await?;
-        messages::required_vote(outcome.vote).map_err(malformed)
+        let answer = messages::required_vote(outcome.vote).map_err(malformed)?;
+        Ok(self.disown(answer, vote.leader_id.term))
     }
 }
 
@@ -247,9 +278,12 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         };
         let response = self.send(PeerCallKind::AppendEntries, payload, deadline).await;
         self.is_unacknowledged = !request.entries.is_empty() && matches!(response, Err(Error::Timeout));
-        let response = response
+        let mut response = response
             .map_err(rpc_error)
             .and_then(|response| messages::decode_append_outcome(response, &request).map_err(malformed));
+        if let Ok(Err(AppendError::HigherVote(vote))) = &mut response {
+            *vote = self.disown(*vote, term);
+        }
         let previous = request.prev_log_id.map(|id| id.index);
         let matched = match &response {
             Ok(Ok(last)) => last.map(|last| last.index),
@@ -282,9 +316,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        let payload = messages::encode_vote(&request, false);
-        let response = self.call(PeerCallKind::Vote, payload, option.soft_ttl()).await?;
-        messages::decode_vote_outcome(response).map_err(malformed)
+        self.ask(request, false, option.soft_ttl()).await
     }
 
     async fn pre_vote(
@@ -292,9 +324,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        let payload = messages::encode_vote(&request, true);
-        let response = self.call(PeerCallKind::Vote, payload, option.soft_ttl()).await?;
-        messages::decode_vote_outcome(response).map_err(malformed)
+        self.ask(request, true, option.soft_ttl()).await
     }
 
     async fn full_snapshot(

@@ -6,7 +6,8 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 use crate::testing::Cluster;
-use crate::{Divergence, Error, GroupOptions};
+use crate::types::Vote;
+use crate::{Divergence, Error, GroupOptions, ReplicaId};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -17,10 +18,27 @@ struct Fork {
     lost: usize,
     /// Entries that the majority commits afterwards.
     kept: usize,
-    /// Whether the lost entries have a term of their own, which the majority then uses again.
-    reuses_term: bool,
+    terms: Terms,
     /// Whether all logs are purged.
     is_purged: bool,
+}
+
+impl Fork {
+    fn forgets_campaign(self) -> bool {
+        matches!(self.terms, Terms::Campaigned | Terms::Led)
+    }
+}
+
+/// What the restored node has forgotten of elections.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Terms {
+    Unchanged,
+    /// The lost entries have a term of their own, which the majority then uses again.
+    Reused,
+    /// It has campaigned in a later term than the one that it leads now, and has the lone node's vote.
+    Campaigned,
+    /// It has also led that term.
+    Led,
 }
 
 async fn write(cluster: &Cluster, value: &str, count: usize) {
@@ -57,14 +75,26 @@ async fn forked(fork: Fork) -> (Cluster, u64) {
     sleep(Duration::from_millis(200)).await;
     let first = cluster.leader().await;
     let (second, absent) = (first % 3 + 1, (first + 1) % 3 + 1);
-    let (lone, restored) = if fork.reuses_term { (second, first) } else { (first, second) };
+    let (lone, restored) = if fork.terms == Terms::Reused { (second, first) } else { (first, second) };
     let copy = cluster.node(restored).disk.snapshot();
     cluster.network.cut(absent, true);
     cluster.crash(absent).await;
-    if fork.reuses_term {
+    if fork.terms == Terms::Reused {
         cluster.transfer_leader(first, lone).await;
     }
     write(&cluster, "lost", fork.lost).await;
+    if fork.forgets_campaign() {
+        for next in [restored, lone].repeat(3) {
+            cluster.transfer_leader(cluster.leader().await, next).await;
+        }
+        let group = cluster.group(cluster.leader().await);
+        group.transfer_leader(ReplicaId(restored)).await.expect("asked");
+        let has_voted = |vote: Vote| {
+            vote.leader_id.voted_for == ReplicaId(restored) && vote.committed == (fork.terms == Terms::Led)
+        };
+        let wait = group.raft.wait(Some(MINUTE));
+        wait.metrics(|metrics| has_voted(metrics.vote), "the vote").await.expect("granted");
+    }
     cluster.network.cut(lone, true);
     cluster.restore(restored, &copy).await;
     cluster.network.cut(absent, false);
@@ -72,6 +102,12 @@ async fn forked(fork: Fork) -> (Cluster, u64) {
         cluster.node(node).start().await.expect("started");
     }
     write(&cluster, "kept", fork.kept).await;
+    if fork.forgets_campaign() {
+        if cluster.leader().await == absent {
+            cluster.transfer_leader(absent, restored).await;
+        }
+        assert!(cluster.group(restored).status().term < cluster.group(lone).status().term, "{fork:?}");
+    }
     for node in (1..=3).filter(|_| fork.is_purged) {
         purge(&cluster, node).await;
     }
@@ -79,9 +115,10 @@ async fn forked(fork: Fork) -> (Cluster, u64) {
 }
 
 fn forks() -> impl Iterator<Item = Fork> {
-    let sizes = [(5, 8), (8, 5), (5, 5)].into_iter();
-    sizes.flat_map(|(lost, kept)| {
-        (0..4).map(move |bits| Fork { lost, kept, reuses_term: bits & 1 != 0, is_purged: bits & 2 != 0 })
+    [(5, 8), (8, 5), (5, 5)].into_iter().flat_map(|(lost, kept)| {
+        [Terms::Unchanged, Terms::Reused, Terms::Campaigned, Terms::Led]
+            .into_iter()
+            .flat_map(move |terms| [false, true].map(|is_purged| Fork { lost, kept, terms, is_purged }))
     })
 }
 
@@ -94,17 +131,22 @@ async fn replica_that_differs_stops_with_its_data_and_the_quorum_continues() {
             cluster.crash(lone).await;
             cluster.node(lone).start().await.expect("started");
         }
+        let lone_term = cluster.group(lone).status().term;
         cluster.network.cut(lone, false);
         kinds.insert(matches!(divergence(&cluster, lone).await, Divergence::TwoLeaders { .. }));
         assert!(cluster.node(lone).get("a", "0").await.is_err(), "{fork:?}");
         let leader = cluster.node(cluster.leader().await);
         let old = leader.set("a", "0", "later").await.expect("committed");
         assert_eq!(old.as_deref(), Some("kept"), "{fork:?}");
+        if fork.forgets_campaign() {
+            let term = cluster.group(leader.number).status().term;
+            assert!(term > lone_term, "a forgotten vote makes no leader: {fork:?}");
+        }
 
         cluster.network.cut(lone, true);
         cluster.crash(lone).await;
         let node = cluster.node(lone);
-        node.groups.force_single_voter(crate::ReplicaId(lone), 0).await.expect("durable");
+        node.groups.force_single_voter(ReplicaId(lone), 0).await.expect("durable");
         node.start().await.expect("started");
         for key in 0..fork.lost {
             let value = node.get("a", &key.to_string()).await.expect("read");
