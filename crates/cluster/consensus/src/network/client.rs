@@ -133,11 +133,12 @@ impl PeerClient {
         Ok(response)
     }
 
-    /// Returns the peer's vote in a form that openraft can adopt. `term` is this replica's own.
+    /// Returns the peer's vote in a form that openraft can adopt. `term` is this replica's when it sent the request.
     ///
     /// A replica that runs from an older copy of its disk can learn of a later campaign that it has forgotten. openraft would
     /// take that vote for its present one, and either lead without an election or never give up the earlier term. A vote for
     /// the peer makes it step down, and elects nobody: the peer is no candidate in a term in which it has voted for another.
+    /// A healthy replica sees such a vote only in a late response, which openraft ignores.
     fn disown(&self, vote: Vote, term: u64) -> Vote {
         let later = vote.leader_id.term;
         if vote.leader_id.voted_for != self.network.replica || later <= term {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{sleep, timeout};
 
 use crate::testing::Cluster;
@@ -35,6 +36,8 @@ enum Terms {
     Unchanged,
     /// The lost entries have a term of their own, which the majority then uses again.
     Reused,
+    /// The same, and it leads that term both times.
+    Repeated,
     /// It has campaigned in a later term than the one that it leads now, and has the lone node's vote.
     Campaigned,
     /// It has also led that term.
@@ -76,14 +79,19 @@ async fn forked(fork: Fork) -> (Cluster, u64) {
     let first = cluster.leader().await;
     let (second, absent) = (first % 3 + 1, (first + 1) % 3 + 1);
     let (lone, restored) = if fork.terms == Terms::Reused { (second, first) } else { (first, second) };
-    let copy = cluster.node(restored).disk.snapshot();
     cluster.network.cut(absent, true);
     cluster.crash(absent).await;
-    if fork.terms == Terms::Reused {
-        cluster.transfer_leader(first, lone).await;
+    if fork.terms == Terms::Repeated {
+        // With a longer log than the absent node's, the restored one wins the next election.
+        write(&cluster, "common", 1).await;
+    }
+    let copy = cluster.node(restored).disk.snapshot();
+    if matches!(fork.terms, Terms::Reused | Terms::Repeated) {
+        cluster.transfer_leader(first, second).await;
     }
     write(&cluster, "lost", fork.lost).await;
     if fork.forgets_campaign() {
+        // More terms than the majority will use after the restore.
         for next in [restored, lone].repeat(3) {
             cluster.transfer_leader(cluster.leader().await, next).await;
         }
@@ -108,6 +116,10 @@ async fn forked(fork: Fork) -> (Cluster, u64) {
         }
         assert!(cluster.group(restored).status().term < cluster.group(lone).status().term, "{fork:?}");
     }
+    if fork.terms == Terms::Repeated {
+        let vote = |node| cluster.group(node).raft.metrics().borrow_watched().vote;
+        assert_eq!(vote(restored), vote(lone), "{fork:?}");
+    }
     for node in (1..=3).filter(|_| fork.is_purged) {
         purge(&cluster, node).await;
     }
@@ -116,7 +128,7 @@ async fn forked(fork: Fork) -> (Cluster, u64) {
 
 fn forks() -> impl Iterator<Item = Fork> {
     [(5, 8), (8, 5), (5, 5)].into_iter().flat_map(|(lost, kept)| {
-        [Terms::Unchanged, Terms::Reused, Terms::Campaigned, Terms::Led]
+        [Terms::Unchanged, Terms::Reused, Terms::Repeated, Terms::Campaigned, Terms::Led]
             .into_iter()
             .flat_map(move |terms| [false, true].map(|is_purged| Fork { lost, kept, terms, is_purged }))
     })
@@ -154,6 +166,27 @@ async fn replica_that_differs_stops_with_its_data_and_the_quorum_continues() {
         }
     }
     assert_eq!(kinds.len(), 2, "both kinds of divergence occur");
+}
+
+/// The lone node's answer reaches the candidate before the vote that would elect it.
+#[tokio::test(start_paused = true)]
+async fn candidate_that_learns_of_a_forgotten_campaign_gives_up_its_term() {
+    let (mut cluster, lone) = forked(Fork { lost: 5, kept: 8, terms: Terms::Led, is_purged: false }).await;
+    let restored = cluster.leader().await;
+    for node in (1..=3).filter(|node| *node != lone) {
+        cluster.network.cut(node, true);
+        cluster.crash(node).await;
+        cluster.node(node).start().await.expect("started");
+    }
+    // All leases expire.
+    sleep(MINUTE).await;
+    (1..=3).for_each(|node| cluster.network.cut(node, false));
+    let forgotten = cluster.group(lone).status().term;
+    cluster.group(restored).raft.trigger().elect(false).await.expect("asked");
+    divergence(&cluster, lone).await;
+    let leader = cluster.leader().await;
+    assert!(cluster.group(leader).status().term > forgotten);
+    assert_eq!(cluster.node(leader).get("a", "0").await.expect("read").as_deref(), Some("kept"));
 }
 
 /// With one of the majority down, the other history may win an election, but it must not be served beside the first.
