@@ -144,7 +144,8 @@ impl PeerClient {
         if vote.leader_id.voted_for != self.network.replica || later <= term {
             return vote;
         }
-        let (group, peer) = (self.network.group.0, self.target.0);
+        let group = self.network.group.0;
+        let peer = self.target.0;
         tracing::info!(group, peer, term, later, "a peer has voted for this replica in a later term");
         Vote::new(later, self.target)
     }
